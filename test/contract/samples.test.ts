@@ -13,6 +13,7 @@ import {
 } from "../support/process/samples.ts";
 import { shuffled } from "../support/shuffled.ts";
 
+const WITH_SETUP = "test/contract/samples-with-setup.test.ts runs it";
 /** Code blocks that this test does not run: their page, their beginning, and the reason. Without a beginning: the whole page. */
 const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: string])[] = [
   ["STYLE.md", "assert(", "it is a line of the source code"],
@@ -29,14 +30,10 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "import createClient",
     "test/contract/generated-client.test.ts runs it",
   ],
-  [
-    "docs/reference/http.md",
-    "new EventSource",
-    "test/unit/http/browsers.test.ts checks such requests",
-  ],
-  ["docs/reference/http.md", "curl -X POST localhost:1109/ha/", "the request needs other nodes"],
-  ["docs/reference/http.md", "curl --location-trusted", "the request needs other nodes"],
-  ["docs/reference/metrics.md", "scrape_configs", "it is a configuration of Prometheus"],
+  ["docs/reference/http.md", "new EventSource", WITH_SETUP],
+  ["docs/reference/http.md", "curl -X POST localhost:1109/ha/", WITH_SETUP],
+  ["docs/reference/http.md", "curl --location-trusted", WITH_SETUP],
+  ["docs/reference/metrics.md", "scrape_configs", WITH_SETUP],
   ["docs/operating/cluster.md", "NODES=", "test/fault/cluster-example.test.ts runs it"],
   ["docs/operating/cluster.md", "kubectl", "the commands need Kubernetes"],
   [
@@ -52,7 +49,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/operating/deploy.md", "docker", "the commands need Docker"],
   ["docs/operating/secrets.md", "", "test/fault/cluster-certificates.test.ts runs the commands"],
   ["docs/operating/tls.md", "openssl", "test/support/certificates/authority.ts runs the commands"],
-  ["docs/operating/tls.md", "ayder backup https:", "the command needs a node on another machine"],
+  ["docs/operating/tls.md", "ayder backup https:", WITH_SETUP],
 ];
 /** A line of a block that shows no command. */
 const COMMAND =

@@ -73,11 +73,14 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
   let leaderKills = 0;
   let early: readonly number[] = [];
   const memory = () => cluster.nodes.map(({ process }) => resident(process.pid));
+  /** MiB of the largest node before each kill. */
+  const peaks: number[] = [];
   for (let kill = 1; kill * KILL_MS <= DURATION_MS; kill++) {
     await Bun.sleep(KILL_MS / 2);
     const node = cluster.nodes[random.below(cluster.nodes.length)];
     if (node === undefined) break;
     if ((await cluster.leaderNow()) === node) leaderKills += 1;
+    peaks.push(Math.round(Math.max(...memory()) / 2 ** 20));
     await node.kill();
     node.start();
     await cluster.ready();
@@ -104,7 +107,7 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
   await cluster.ready();
   await cluster.same();
   const perSecond = Math.round((acts / DURATION_MS) * 1000);
-  return `${perSecond} acts/s, ${leaderKills} leaders killed, term ${term}, ${worstOf(times)}`;
+  return `${perSecond} acts/s, ${leaderKills} leaders killed, term ${term}, ${worstOf(times)}, MiB before each kill: ${peaks.join(" ")}`;
 }
 
 test.each([1, 3])("%i nodes run typical workloads", async (nodes) => {

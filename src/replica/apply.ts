@@ -6,12 +6,15 @@ import { assert } from "../lib/assert.ts";
 import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
 import { COMMAND, CommandCursor } from "../model/command-codec.ts";
-import type { Topic, TopicsState } from "../topics/mod.ts";
+import type { TopicsState } from "../topics/mod.ts";
+import type { WaitingReaders } from "./waiters.ts";
 
 /** Applies entries one by one, in log order. */
 export class Applier {
-  /** Called when a partition has new records, and when anything else of a topic has changed (`partition` -1). */
-  onChange: (topic: Topic, partition: number) => void = () => undefined;
+  /** Readers that wait for new records; undefined while the log is recovered. */
+  readers: WaitingReaders | undefined;
+  /** Called when a command has created, changed or deleted a topic; not for new records. */
+  onTopicChange: (topicId: number) => void = () => undefined;
   /** Called when an entry has changed a namespace. */
   onKeyChange: (namespace: Namespace, index: number) => void = () => undefined;
   /** Called with a membership and the index of the entry that states it. */
@@ -64,7 +67,7 @@ export class Applier {
     }
     if (commands.kind !== COMMAND.chunk) {
       const topic = this.#state.apply(commands);
-      if (topic !== undefined) this.onChange(topic, -1);
+      if (topic !== undefined) this.onTopicChange(topic.id);
       return;
     }
     const { partition } = commands;
@@ -75,6 +78,6 @@ export class Applier {
       commands.chunkCount,
       commands.chunkDataBytes,
     );
-    this.onChange(topic, partition);
+    this.readers?.grantRecords(topic.id, partition, topic.nextOffset[partition] ?? 0);
   }
 }

@@ -21,6 +21,7 @@ import {
 import { CHUNK_COMMAND_BYTES, putChunk } from "../model/command-codec.ts";
 import type { ProduceRequest } from "../model/produce.ts";
 import { putRecord, recordSize } from "../model/record.ts";
+import type { Consensus } from "./consensus.ts";
 import { REPLICA_TUNING } from "./tuning.ts";
 
 /** Space at the end of an entry for its padding. */
@@ -35,6 +36,14 @@ export interface SealedEntry {
   readonly at: number;
   /** The slab that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
   readonly slab: Slab | undefined;
+}
+
+/** Gives each entry its index and term. */
+type Proposer = Pick<Consensus, "propose">;
+
+/** Keeps each entry from the moment at which it is sealed. */
+interface SealedEntries {
+  add(entry: SealedEntry): void;
 }
 
 /** Records of one partition in the open entry. */
@@ -52,15 +61,11 @@ export class Batcher {
   readonly queue: SealedWrite[] = [];
   /** Requests accepted so far: shows whether more are arriving. */
   added = 0;
-  /** Called for each sealed entry, once it has its index and term. */
-  onSeal: (entry: SealedEntry) => void = () => undefined;
   readonly #tail: TailBuffer;
   readonly #writeBytesMax: number;
   readonly #entryDataBytesMax: number;
-  readonly #nextIndex: (isConfiguration: boolean) => {
-    readonly index: number;
-    readonly term: number;
-  };
+  readonly #consensus: Proposer;
+  readonly #sealed: SealedEntries;
   /** The last entry that was sealed. */
   #chain: ChainEnd;
 
@@ -93,23 +98,21 @@ export class Batcher {
    * @param options.chain The last entry of the log.
    * @param options.writeBytesMax The largest write: what a new segment can hold.
    * @param options.entryDataBytesMax An entry is closed at this many bytes, or after one request that is larger.
-   * @param options.nextIndex Proposes one entry to Raft, which may state a membership, and returns its index and term.
    */
   constructor(options: {
     readonly tail: TailBuffer;
     readonly chain: ChainEnd;
     readonly writeBytesMax: number;
     readonly entryDataBytesMax?: number;
-    readonly nextIndex: (isConfiguration: boolean) => {
-      readonly index: number;
-      readonly term: number;
-    };
+    readonly consensus: Proposer;
+    readonly sealed: SealedEntries;
   }) {
     this.#tail = options.tail;
     this.#chain = options.chain;
     this.#writeBytesMax = options.writeBytesMax;
     this.#entryDataBytesMax = options.entryDataBytesMax ?? REPLICA_TUNING.entryDataBytesMax;
-    this.#nextIndex = options.nextIndex;
+    this.#consensus = options.consensus;
+    this.#sealed = options.sealed;
   }
 
   /** The last entry that was sealed. */
@@ -294,7 +297,7 @@ export class Batcher {
     }
     slab.bytes.set(this.#commands.written(), at);
     at += this.#commands.length;
-    const { index, term } = this.#nextIndex(isConfiguration);
+    const { index, term } = this.#consensus.propose(isConfiguration);
     const header = this.#header;
     header.previousChecksum = this.#chain.checksum;
     header.kind = kind;
@@ -316,7 +319,7 @@ export class Batcher {
 
   #placed(slab: Slab, index: number): void {
     slab.pins += 1;
-    this.onSeal({ index, bytes: slab.bytes, view: slab.view, at: this.#entryStart, slab });
+    this.#sealed.add({ index, bytes: slab.bytes, view: slab.view, at: this.#entryStart, slab });
   }
 
   #forgetOpen(): void {

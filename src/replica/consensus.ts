@@ -20,8 +20,14 @@ export interface RaftEffects {
   readonly lose: () => void;
   /** Another leader has written other entries in place of those from `index` on. */
   readonly truncate: (index: number) => void;
-  /** Raft has confirmed or refused reads, or this node has become the leader, or was offered files. */
-  readonly follow: (ready: RaftReady) => void;
+  /** A majority has confirmed the leadership: the read with this number may be answered once `index` is applied. */
+  readonly confirmRead: (context: number, index: number) => void;
+  /** The leader offers its files up to `index`. */
+  readonly takeOffer: (from: string, index: number) => void;
+  /** The read with this number will not be confirmed. */
+  readonly failRead: (context: number) => void;
+  /** This node has become the leader. */
+  readonly lead: () => void;
 }
 
 /** The consensus state of one node, in memory and on disk. */
@@ -37,6 +43,8 @@ export class Consensus {
   readonly raft: RaftState;
   /** How far the logs of the other members are durable. */
   readonly positions: PeerPositions;
+  /** Index of the last entry that this node has proposed as a leader. */
+  proposedIndex = 0;
   readonly #effects: RaftEffects;
   readonly #requestTurn: RequestTurn;
   #hardState: HardState;
@@ -121,8 +129,22 @@ export class Consensus {
     }
     for (const message of ready.messages)
       this.transport.send(message.to, "urgent", [encodeRaft(message, this.clock.wallMs())]);
-    this.#effects.follow(ready);
+    for (const { context, index } of ready.reads ?? []) {
+      this.#effects.confirmRead(context, index);
+      this.wantTurn();
+    }
+    if (ready.snapshotOffered !== undefined)
+      this.#effects.takeOffer(ready.snapshotOffered.from, ready.snapshotOffered.index);
+    for (const context of ready.failedReads ?? []) this.#effects.failRead(context);
+    if (ready.becameLeader === true) this.#effects.lead();
     return ready;
+  }
+
+  /** Proposes one entry to Raft, and returns its index and term. @param isConfiguration Whether the entry states a membership. */
+  propose(isConfiguration: boolean): { readonly index: number; readonly term: number } {
+    this.drive({ kind: "proposed", entries: 1, isConfiguration });
+    this.proposedIndex = this.raft.lastIndex;
+    return { index: this.proposedIndex, term: this.raft.term };
   }
 
   /** Drops what a follower has acknowledged: it may not have those entries any more. */

@@ -16,7 +16,7 @@ import {
 import { isAlone, isMember, type Membership } from "../model/cluster.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Ack, ProduceSink } from "../model/produce.ts";
-import { type RaftReady, type RaftState, termAt } from "../raft/mod.ts";
+import { type RaftState, termAt } from "../raft/mod.ts";
 import type { TopicsState } from "../topics/mod.ts";
 import { isOtherThan, peersOf } from "./addresses.ts";
 import type { Applier } from "./apply.ts";
@@ -137,7 +137,10 @@ export class Replica {
     const consensus = new Consensus(options, recovered, {
       lose: () => this.#lose(),
       truncate: (index) => this.writes.truncate(index, this.#appliedChain),
-      follow: (ready) => this.#follow(ready),
+      confirmRead: (context, index) => this.reads.confirmed(context, index),
+      takeOffer: (from, index) => this.healing.offered(from, index),
+      failRead: (context) => this.reads.failed(context),
+      lead: () => this.#lead(),
     });
     const { tuning } = consensus;
     this.consensus = consensus;
@@ -164,11 +167,10 @@ export class Replica {
   /** Connects the parts of this node with what wakes them. */
   #connect(): void {
     const { consensus, log } = this;
-    this.#applier.onChange = (topic, partition) => {
-      if (partition < 0) {
-        this.#floorsVersion += 1;
-        this.events.topicChanged(topic.id);
-      } else this.readers.grantRecords(topic.id, partition, topic.nextOffset[partition] ?? 0);
+    this.#applier.readers = this.readers;
+    this.#applier.onTopicChange = (topicId) => {
+      this.#floorsVersion += 1;
+      this.events.topicChanged(topicId);
     };
     this.#applier.onKeyChange = (namespace, index) => {
       this.#checkMemory();
@@ -526,17 +528,6 @@ export class Replica {
     this.logger.info("ready", { applied_index: this.appliedIndex, term: this.raft.term });
   }
 
-  #follow(ready: RaftReady): void {
-    for (const { context, index } of ready.reads ?? []) {
-      this.reads.confirmed(context, index);
-      this.consensus.wantTurn();
-    }
-    if (ready.snapshotOffered !== undefined)
-      this.healing.offered(ready.snapshotOffered.from, ready.snapshotOffered.index);
-    for (const context of ready.failedReads ?? []) this.reads.failed(context);
-    if (ready.becameLeader === true) this.#lead();
-  }
-
   /** Opens the term with an empty entry, then updates the cluster settings. This node accepts writes once both are applied. */
   #lead(): void {
     this.elections += 1;
@@ -564,11 +555,11 @@ export class Replica {
     this.logger.warn("lost_leadership", { term: this.raft.term });
     this.gate.isEstablished = false;
     this.batcher.dropOpen();
-    const { sealedIndex } = this.writes;
+    const { proposedIndex } = this.consensus;
     const refusal = this.gate.refusalOfOthers;
     // Requests without a place in the log may be sent to another node. The others may be stored already, and must not be
     // repeated.
-    const refusalOf = (index: number): Refusal => (index > sealedIndex ? refusal : UNKNOWN);
+    const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
     this.state.dropPending();
     this.events.lost();
     this.concerns.lost(refusalOf, this.sink);

@@ -16,8 +16,6 @@ import { UnappliedEntries } from "./unapplied.ts";
 export class Writes {
   readonly batcher: Batcher;
   readonly unapplied = new UnappliedEntries();
-  /** Last entry that this node sealed as a leader. */
-  sealedIndex = 0;
   /** When the last write with entries was submitted. */
   submittedMs = 0;
   readonly #consensus: Consensus;
@@ -45,17 +43,9 @@ export class Writes {
       chain: recovered.active.chain,
       writeBytesMax: log.writeBytesMax,
       entryDataBytesMax: tuning.entryDataBytesMax,
-      nextIndex: (isConfiguration) => this.#place(isConfiguration),
+      consensus,
+      sealed: this.unapplied,
     });
-    this.batcher.onSeal = (entry) => this.unapplied.add(entry);
-  }
-
-  /** Proposes the entry that is being sealed to Raft, which gives it its index and term. */
-  #place(isConfiguration: boolean): { readonly index: number; readonly term: number } {
-    const { raft } = this.#consensus;
-    this.#consensus.drive({ kind: "proposed", entries: 1, isConfiguration });
-    this.sealedIndex = raft.lastIndex;
-    return { index: raft.lastIndex, term: raft.term };
   }
 
   /** Index of the open entry, or of the next one when none is open. */

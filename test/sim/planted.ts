@@ -66,10 +66,10 @@ export function plantBug(bug: BugName | undefined, node: Node): void {
   if (bug === "archive_forgets_records") forgetRecords(node.disk);
   if (bug === "reclaim_above_base") overstateBase(node.disk);
   if (bug !== "reuse_slab_early") return;
-  const { batcher } = node.replica;
-  const { onSeal } = batcher;
-  batcher.onSeal = (entry) => {
-    onSeal(entry);
+  const { unapplied } = node.replica.writes;
+  const add = unapplied.add.bind(unapplied);
+  unapplied.add = (entry) => {
+    add(entry);
     // The node reuses the memory of a write that is still in progress.
     Object.defineProperty(entry.slab, "pins", { get: () => 0, set: () => undefined });
   };

@@ -100,11 +100,9 @@ class World {
       tail: log.tail,
       chain: recovered.active.chain,
       writeBytesMax: log.writeBytesMax,
-      nextIndex: () => {
-        throw new Error("A follower seals nothing");
-      },
+      consensus: { propose: () => expect.unreachable("A follower seals nothing") },
+      sealed: { add: (entry) => this.unapplied.push(entry) },
     });
-    batcher.onSeal = (entry) => this.unapplied.push(entry);
     return { log, batcher };
   }
 

@@ -75,7 +75,8 @@ test("entries contain all additions in order per partition, with one chunk per p
         tail: new TailBuffer(disk, 1 << 14, 1 << 14),
         chain: CHAIN_START,
         writeBytesMax: 1 << 22,
-        nextIndex: () => ({ index: ++index, term: 1 }),
+        consensus: { propose: () => ({ index: ++index, term: 1 }) },
+        sealed: new Set(),
       });
       const time = (): number => ++now;
       const wanted = new Map<string, string[]>();
@@ -192,15 +193,15 @@ test("entries contain all additions in order per partition, with one chunk per p
 });
 
 test("a request is always one entry, and small requests share entries of up to one mebibyte", () => {
+  const sealed: number[] = [];
   let index = 0;
   const batcher = new Batcher({
     tail: new TailBuffer(simDisk(), 1 << 22, 1 << 22),
     chain: CHAIN_START,
     writeBytesMax: 1 << 24,
-    nextIndex: () => ({ index: ++index, term: 1 }),
+    consensus: { propose: () => ({ index: ++index, term: 1 }) },
+    sealed: { add: (entry) => sealed.push(entry.index) },
   });
-  const sealed: number[] = [];
-  batcher.onSeal = ({ index }) => sealed.push(index);
   const add = (bytes: number, offset: number): void => {
     const request = requestOf([new Uint8Array(bytes)]);
     batcher.open(Batcher.dataBytes(request), () => 1);
@@ -223,7 +224,8 @@ test("no write is larger than a new segment, even after a request that fills one
     tail: new TailBuffer(simDisk(), 1 << 14, 1 << 14),
     chain: CHAIN_START,
     writeBytesMax,
-    nextIndex: () => ({ index: ++index, term: 1 }),
+    consensus: { propose: () => ({ index: ++index, term: 1 }) },
+    sealed: new Set(),
   });
   let offset = 0;
   for (const bytes of [writeBytesMax - 1024, 900, 900, 20, 900]) {

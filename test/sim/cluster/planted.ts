@@ -146,9 +146,10 @@ export function plantClusterBug(
       Object.defineProperty(raft, "termStartIndex", { get: () => 0, set: () => undefined });
       return;
     case "commit_before_own_sync": {
-      const { onSeal } = replica.batcher;
-      replica.batcher.onSeal = (entry) => {
-        onSeal(entry);
+      const { unapplied } = replica.writes;
+      const add = unapplied.add.bind(unapplied);
+      unapplied.add = (entry) => {
+        add(entry);
         if (raft.role === "leader")
           step(raft, { kind: "persisted", index: entry.index, term: raft.term });
       };

@@ -17,6 +17,7 @@ import {
 import {
   advertisedUrl,
   type Config,
+  type ConfigNotice,
   insecureReason,
   limits,
   loadConfig,
@@ -153,11 +154,7 @@ async function serve(argv: readonly string[]): Promise<void> {
 async function start(
   config: Config,
   logger: Logger,
-  notices: readonly {
-    level: "info" | "warn";
-    event: string;
-    fields: Readonly<Record<string, string>>;
-  }[],
+  notices: readonly ConfigNotice[],
   argv: readonly string[],
 ): Promise<void> {
   const startedMs = performance.now();
@@ -171,21 +168,16 @@ async function start(
   // A first start that fails because of its port leaves no data directory behind.
   if (!existsSync(config.dataDir)) checkAddress(config);
   const { lock, disk } = await openData(config, logger);
-  const findListener = (port: number): Listener | undefined => Listener.find(port);
   const trace = new LoopTrace();
   const http = new HttpServer({
     config,
     logger,
     version,
     program: runningProgram(),
-    findListener,
+    findListener: (port) => Listener.find(port),
     trace,
   });
-  const clock = {
-    wallMs: Date.now,
-    monotonicMs: () => performance.now(),
-    suspendedMs: suspensionClock(),
-  };
+  const clock = systemClock();
   // A cluster member listens at once, and answers that it is not ready while it waits for its peers. A single node waits for no
   // peer.
   const waiting = config.cluster && (await listen(http, WAITING, logger));
@@ -259,6 +251,13 @@ async function start(
     );
   };
 }
+
+/** The clocks of this machine. */
+const systemClock = () => ({
+  wallMs: Date.now,
+  monotonicMs: () => performance.now(),
+  suspendedMs: suspensionClock(),
+});
 
 /** Starts to answer requests, and tells the service manager. */
 async function listen(

@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { dirname, join, normalize } from "node:path";
+import ts from "typescript5";
 import { ERROR_CODES } from "../src/model/errors.ts";
 
 /** Rings 1 and 2: no clock, no chance, no I/O, no waiting. */
@@ -162,13 +163,18 @@ describe("files", () => {
     expect(wrong).toEqual([]);
   });
 
-  test("no constructor has more than 60 lines", async () => {
+  // The linter does not count comments and parameters.
+  test("no function has more than 100 lines, and no constructor more than 60", async () => {
     const long: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
-      for (const [text] of (await textOf(`src/${file}`)).matchAll(
-        /^ {2}constructor\([\s\S]*?^ {2}\}/gm,
-      ))
-        if (text.split("\n").length > 60) long.push(file);
+      const source = ts.createSourceFile(file, await textOf(`src/${file}`), ts.ScriptTarget.Latest);
+      const visit = (node: ts.Node): void => {
+        const lines = ts.isFunctionLike(node) ? node.getText(source).split("\n") : [];
+        if (lines.length > (ts.isConstructorDeclaration(node) ? 60 : 100))
+          long.push(`${file}: ${lines[0]}`);
+        node.forEachChild(visit);
+      };
+      visit(source);
     }
     expect(long).toEqual([]);
   });

@@ -95,6 +95,21 @@ function portIn(address: DataView): number {
   return family === AF_INET || family === AF_INET6 ? address.getUint16(2) : 0;
 }
 
+/** A classic BPF program: pairs of operation and number. */
+type BpfProgram = readonly (readonly [number, number])[];
+
+/** Returns a `struct sock_fprog`: the number of instructions and their address. One `struct sock_filter` for each follows. */
+function encodeProgram(program: BpfProgram): DataView {
+  const pinned = new DataView(new ArrayBuffer(1024));
+  pinned.setUint16(0, program.length, true);
+  pinned.setBigUint64(8, BigInt(ptr(pinned, 512)), true);
+  for (const [i, [operation, value]] of program.entries()) {
+    pinned.setUint16(512 + 8 * i, operation, true);
+    pinned.setUint32(516 + 8 * i, value, true);
+  }
+  return pinned;
+}
+
 let loaded: Libc | undefined;
 
 /**
@@ -115,20 +130,9 @@ function load(): Libc {
   // The error number is read right after the failed call, before another call can overwrite it.
   const outcome = (result: number): number =>
     result >= 0 ? result : -read.i32(__errno_location() as Pointer);
-  /** Attaches a program to a socket: pairs of operation and number. `option` tells the kind of the program. */
-  const attach = (
-    descriptor: number,
-    option: number,
-    program: readonly (readonly [number, number])[],
-  ): number => {
-    // struct sock_fprog: number of instructions, and their address. Then one struct sock_filter for each.
-    const pinned = new DataView(new ArrayBuffer(1024));
-    pinned.setUint16(0, program.length, true);
-    pinned.setBigUint64(8, BigInt(ptr(pinned, 512)), true);
-    for (const [i, [operation, value]] of program.entries()) {
-      pinned.setUint16(512 + 8 * i, operation, true);
-      pinned.setUint32(516 + 8 * i, value, true);
-    }
+  /** Attaches a program to a socket. `option` tells the kind of the program. */
+  const attach = (descriptor: number, option: number, program: BpfProgram): number => {
+    const pinned = encodeProgram(program);
     return outcome(setsockopt(descriptor, SOL_SOCKET, option, ptr(pinned), 16));
   };
   return {
@@ -201,10 +205,8 @@ function load(): Libc {
       const pinned = new DataView(new ArrayBuffer(8192));
       pinned.setInt32(0, descriptor, true);
       pinned.setInt16(4, POLLOUT, true);
-      const { written } = new TextEncoder().encodeInto(
-        line,
-        new Uint8Array(pinned.buffer, 8, 4000),
-      );
+      const text = new Uint8Array(pinned.buffer, 8, 4000);
+      const { written } = new TextEncoder().encodeInto(line, text);
       if (poll(ptr(pinned), 1, withinMs) === 1) write(descriptor, ptr(pinned, 8), written);
     },
     suspendedMs: () => {

@@ -88,6 +88,19 @@ const PagePath = v.object({
   page: nameInPath("Page of the section.", "errors"),
 });
 
+/** Answers with a page of the documentation, or with one of its files. */
+const docsPage: Handler = (call) => {
+  const path = checkPath(PagePath, call.params);
+  if (!path.ok) return fail(refuse("not_found", "No page of the docs has this path"));
+  const { section, page: name } = path.value;
+  const file = section === "files" ? manualFile(name) : undefined;
+  if (file !== undefined) return docsFile(file);
+  const text = page(`${section}/${name.replace(/\.md$/, "")}`);
+  return text === undefined
+    ? fail(refuse("not_found", "No page of the docs has this path"))
+    : html(text);
+};
+
 const About = v.object({
   name: v.literal("ayder"),
   version: v.string(),
@@ -170,17 +183,7 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
         ...doc("/docs/:section/:page", "docsPage", "Show a page of the docs", "text/html"),
         params: PagePath,
       },
-      (call) => {
-        const path = checkPath(PagePath, call.params);
-        if (!path.ok) return fail(refuse("not_found", "No page of the docs has this path"));
-        const { section, page: name } = path.value;
-        const file = section === "files" ? manualFile(name) : undefined;
-        if (file !== undefined) return docsFile(file);
-        const text = page(`${section}/${name.replace(/\.md$/, "")}`);
-        return text === undefined
-          ? fail(refuse("not_found", "No page of the docs has this path"))
-          : html(text);
-      },
+      docsPage,
     ],
   ];
   const openApi = doc(

@@ -54,6 +54,7 @@ export class Invariants {
 
   /** Checks one node. */
   look(node: ClusterNode): void {
+    claim(!node.servesTooEarly, `${node.id} serves requests before its new log files are open`);
     const { replica } = node;
     if (replica === undefined) return;
     this.#order(node);

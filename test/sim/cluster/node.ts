@@ -279,6 +279,11 @@ export class ClusterNode {
     this.openMs = this.#world.now;
   }
 
+  /** Whether clients could reach a broker, although the node has not opened its current log files yet. */
+  get servesTooEarly(): boolean {
+    return this.#node?.isOpening === true && (this.#node.live ?? this.broker) !== undefined;
+  }
+
   /** Removes the replica and remembers its durable log. */
   #forget(): void {
     this.noteDurable();

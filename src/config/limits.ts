@@ -64,8 +64,10 @@ export const KEY_LIST_MAX = 1000;
 export const WAITERS_MAX = 100_000;
 /** Long polls and tails that may wait for records at the same time. */
 export const TAIL_READERS_MAX = 10_000;
-/** Milliseconds between two keep-alives on an idle tail: proxies close silent streams after 30 s or more. */
+/** Milliseconds between two keep-alives of server-sent events: proxies close silent streams after 30 s or more. */
 export const TAIL_KEEP_ALIVE_MS = 15_000;
+/** Milliseconds between two keep-alives of an NDJSON or raw tail: HTTP libraries often have read timeouts of 5 or 10 s. */
+export const LINES_KEEP_ALIVE_MS = 4000;
 /** Partitions with which each event of a topic's tail has an id: it states the offsets of all of them, some 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail is sent: large enough for throughput, small enough per reader. */

@@ -18,12 +18,12 @@ export class Alarms {
     this.#start();
     const tick = Math.ceil((performance.now() + delayMs) / limits.ALARM_TICK_MS);
     // A new function per call: the same `ring` may be registered twice in one tick.
-    const wish = () => ring();
+    const alarm = () => ring();
     const bucket = this.#due.get(tick) ?? new Set();
-    bucket.add(wish);
+    bucket.add(alarm);
     this.#due.set(tick, bucket);
     return () => {
-      bucket.delete(wish);
+      bucket.delete(alarm);
     };
   }
 
@@ -55,7 +55,7 @@ export class Alarms {
       const bucket = this.#due.get(tick);
       if (bucket === undefined) continue;
       this.#due.delete(tick);
-      for (const wish of bucket) wish();
+      for (const alarm of bucket) alarm();
     }
     this.#lastTick = now;
     for (const sweep of this.#sweepers) if (!sweep()) this.#sweepers.delete(sweep);

@@ -24,7 +24,9 @@ export interface StreamSource {
   readonly hello: Uint8Array;
   /** Looks at a limited number of records, because the client may have left meanwhile. */
   next(): Promise<NextPiece>;
-  /** Sent when there was nothing else for a while. */
+  /** Milliseconds without a piece after which the stream sends a keep-alive. */
+  readonly keepAliveMs: number;
+  /** Returns the keep-alive. */
   keepAlive(): Uint8Array;
   /** Calls `wake` when `next` may have something to send. Returns a function that ends the subscription. */
   subscribe(wake: () => void): () => void;
@@ -65,18 +67,22 @@ class LiveStream {
     this.#cancelStall();
     this.#held?.release();
     const source = this.#source;
+    // The source also wakes the stream for changes that this client does not get. They must not delay the keep-alive.
+    const dueMs = performance.now() + source.keepAliveMs;
     while (this.#isOpen) {
       const next = await source.next();
       if (!this.#isOpen) return;
-      if (next === "look again") continue;
       if (next instanceof StreamEnd) {
         if (next.last.length > 0) controller.enqueue(next.last);
         this.close();
         return controller.close();
       }
-      if (next !== undefined) return this.#send(controller, next);
+      if (next instanceof Uint8Array) return this.#send(controller, next);
+      const leftMs = dueMs - performance.now();
+      if (leftMs <= 0) return this.#send(controller, source.keepAlive());
+      if (next === "look again") continue;
       if (!this.#hasSent) return this.#send(controller, source.hello);
-      const isWoken = await this.#wait();
+      const isWoken = await this.#wait(leftMs);
       if (!isWoken && this.#isOpen) return this.#send(controller, source.keepAlive());
     }
   }
@@ -104,8 +110,8 @@ class LiveStream {
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, cutOff);
   }
 
-  /** Waits until the source may have something to send. Returns false when a keep-alive is due instead. */
-  #wait(): Promise<boolean> {
+  /** Waits until the source may have something to send. Returns false when `leftMs` have passed instead. */
+  #wait(leftMs: number): Promise<boolean> {
     const { alarms, lifecycle } = this.#services;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const ends: (() => void)[] = [];
@@ -115,7 +121,7 @@ class LiveStream {
     };
     this.#wake = () => finish(true);
     ends.push(
-      alarms.after(limits.TAIL_KEEP_ALIVE_MS, () => finish(false)),
+      alarms.after(leftMs, () => finish(false)),
       lifecycle.onStop(this.#wake),
       this.#source.subscribe(this.#wake),
     );

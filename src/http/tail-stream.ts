@@ -68,6 +68,10 @@ export class TailSource implements StreamSource {
     return HELLO[this.#request.form];
   }
 
+  get keepAliveMs(): number {
+    return this.#request.form === "events" ? limits.TAIL_KEEP_ALIVE_MS : limits.LINES_KEEP_ALIVE_MS;
+  }
+
   keepAlive(): Uint8Array {
     return KEEP_ALIVE[this.#request.form];
   }

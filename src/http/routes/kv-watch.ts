@@ -85,7 +85,7 @@ const HELLO = encoder.encode(": open\n\n");
  * A keep-alive with the current position, so that a client can resume there even if no watched key has changed for a long
  * time.
  */
-const signOfLife = (nextIndex: number): Uint8Array =>
+const keepAliveAt = (nextIndex: number): Uint8Array =>
   encoder.encode(`: alive\nid: ${nextIndex - 1}\n\n`);
 
 const end = (reason: string): StreamEnd =>
@@ -94,6 +94,7 @@ const end = (reason: string): StreamEnd =>
 /** What one client gets that watches one namespace. */
 class Watch implements StreamSource {
   readonly hello = HELLO;
+  readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
   readonly #services: HttpServices;
   readonly #asked: WatchRequest;
   #nextIndex: number;
@@ -111,7 +112,9 @@ class Watch implements StreamSource {
   }
 
   keepAlive(): Uint8Array {
-    return signOfLife(this.#nextIndex);
+    // A client must not resume at an id before it has all present keys and the event `ready`.
+    const isReady = this.#lastKey === undefined && this.#readyIndex === undefined;
+    return isReady ? keepAliveAt(this.#nextIndex) : HELLO;
   }
 
   cutOff(): void {

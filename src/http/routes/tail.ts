@@ -129,8 +129,6 @@ async function tail(
     "ayder-log-id": services.broker.logId,
   };
   if (call.request.method === "HEAD") return succeed(new Response(null, { headers }));
-  // A stream of raw values cannot have keep-alives, so disable the idle timeout of its connection.
-  if (form === "raw") services.lifecycle.keepOpen(call.request);
   const request = {
     name: path.topic,
     partition: path.partition,

@@ -16,7 +16,7 @@ import { LoopTrace } from "../../../src/lib/loop-trace.ts";
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** A stream of the given pieces. `ring` calls all pending alarms. */
-function streamOf(pieces: NextPiece[]) {
+function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
   const alarms = new Set<() => void>();
   const after = (_ms: number, ring: () => void) => {
     alarms.add(ring);
@@ -27,6 +27,7 @@ function streamOf(pieces: NextPiece[]) {
   const seen = { looks: 0, cutOffs: 0, subscriptions: 0 };
   const source: StreamSource = {
     hello: bytes("hello"),
+    keepAliveMs: 3_600_000,
     keepAlive: () => bytes("alive"),
     next: async () => {
       seen.looks += 1;
@@ -42,6 +43,7 @@ function streamOf(pieces: NextPiece[]) {
     cutOff: () => {
       seen.cutOffs += 1;
     },
+    ...own,
   };
   const services = { alarms: { after }, replyMemory, stats, lifecycle: new Lifecycle() };
   const reader = openStream(services as unknown as Parameters<typeof openStream>[0], source);
@@ -64,6 +66,24 @@ test("a stream sends a first event, keep-alives, and the reason for its end", as
   ring();
   expect(await textOf(alive)).toBe("alive");
   expect([seen.subscriptions, stats.tailReaders]).toEqual([0, 1]);
+});
+
+test("changes that the client does not get do not delay its keep-alive", async () => {
+  const subscribe = (wake: () => void) => {
+    const timer = setTimeout(wake, 1);
+    return () => clearTimeout(timer);
+  };
+  const { reader } = streamOf([], { keepAliveMs: 20, subscribe });
+
+  expect(await textOf(reader.read())).toBe("hello");
+  expect(await textOf(reader.read())).toBe("alive");
+});
+
+test("a source that never stops looking does not delay the keep-alive", async () => {
+  const next = () => Bun.sleep(1).then(() => "look again" as const);
+  const { reader } = streamOf([], { keepAliveMs: 20, next });
+
+  expect(await textOf(reader.read())).toBe("alive");
 });
 
 test("the end of a stream frees its place among the allowed streams", async () => {

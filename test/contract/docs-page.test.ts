@@ -9,6 +9,7 @@ import { pagePaths } from "../../src/manual/mod.ts";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
+import { call } from "../support/process/node-client.ts";
 
 const ARTEFACTS = join(import.meta.dir, "../artefacts");
 setDefaultTimeout(180_000);
@@ -89,5 +90,31 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
       expect(copied).toContain("curl -X POST localhost:1109/broker/delete-before");
       expect(copied).not.toContain("Copy");
     });
+  });
+
+  test("Swagger UI is dark in dark mode, keeps the token, and its examples create a topic and a record", async () => {
+    await open({ colorScheme: "dark" }, async (page) => {
+      await page.goto(`${node.url}/swagger`);
+      await page.getByRole("button", { name: "Authorize", exact: true }).click();
+      await page.locator(".auth-container input").first().fill("dev");
+      await page.keyboard.press("Enter");
+      await page.getByText("Authorized", { exact: true }).waitFor();
+      await page.reload();
+      for (const id of ["createTopic", "produce"]) {
+        const operation = page.locator(`.opblock[id$="-${id}"]`);
+        await operation.locator(".opblock-summary-control").click();
+        await operation.getByRole("button", { name: "Try it out" }).click();
+        await operation.getByRole("button", { name: "Execute" }).click();
+        expect(await operation.locator(".live-responses-table").innerText()).toContain(
+          '"ok": true',
+        );
+      }
+      await page.screenshot({ path: join(ARTEFACTS, "swagger-dark.png") });
+      const background = "getComputedStyle(document.documentElement).backgroundColor";
+      expect(await page.evaluate<string>(background)).toMatch(/^rgb\(\d\d?, \d\d?, \d\d?\)$/);
+    });
+    const stored = await (await call(node.url, "/broker/consume/orders/reader")).json();
+    const [{ value }] = (stored as { messages: [{ value: string }] }).messages;
+    expect(JSON.parse(value)).toEqual({ item: "widget" });
   });
 });

@@ -15,9 +15,11 @@ import type { HttpServices } from "../services.ts";
 
 // Without `validatorUrl: null`, Swagger UI would send requests to another host.
 const SWAGGER_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ayder API</title>
+<meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">
 <link rel="stylesheet" href="/swagger/swagger-ui.css"><div id="swagger-ui"></div>
 <script src="/swagger/swagger-ui-bundle.js"></script>
-<script>SwaggerUIBundle({ url: "/openapi.json", dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true });</script></html>`;
+<script>document.documentElement.classList.toggle("dark-mode", matchMedia("(prefers-color-scheme: dark)").matches);
+SwaggerUIBundle({ url: "/openapi.json", dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true });</script></html>`;
 
 const INLINE = /<(script|style)>(.*?)<\/\1>/gs;
 

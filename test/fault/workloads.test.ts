@@ -16,7 +16,7 @@ const DURATION_MS = Number(WORKLOAD_S ?? 5) * 1000;
 setDefaultTimeout(2 * DURATION_MS + 120_000);
 const KILL_MS = Math.min(60_000, DURATION_MS / 2);
 const ATTEMPT_MS_MAX = 10_000;
-/** Allowed growth of a node's memory after the first quarter, for caches and garbage. */
+/** Allowed growth of the largest node's memory after the second kill, for caches and garbage. */
 const GROWTH_MIB_MAX = 150;
 
 const chosen = WORKLOADS.filter(
@@ -71,34 +71,33 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
     }),
   );
   let leaderKills = 0;
-  let early: readonly number[] = [];
-  const memory = () => cluster.nodes.map(({ process }) => resident(process.pid));
-  /** MiB of the largest node before each kill. */
+  const largestMib = () =>
+    Math.round(Math.max(...cluster.nodes.map(({ process }) => resident(process.pid))));
+  /** MiB of the largest node before each kill, and at the end. */
   const peaks: number[] = [];
   for (let kill = 1; kill * KILL_MS <= DURATION_MS; kill++) {
     await Bun.sleep(KILL_MS / 2);
     const node = cluster.nodes[random.below(cluster.nodes.length)];
     if (node === undefined) break;
     if ((await cluster.leaderNow()) === node) leaderKills += 1;
-    peaks.push(Math.round(Math.max(...memory()) / 2 ** 20));
+    peaks.push(largestMib());
     await node.kill();
     node.start();
     await cluster.ready();
-    if (kill === 1) early = memory();
     await Bun.sleep(Math.max(0, startMs + kill * KILL_MS - performance.now()));
   }
   isOver = true;
   await Promise.all(clients);
   const times = await health.end();
-  const late = memory();
+  peaks.push(largestMib());
 
   for (const node of cluster.nodes) expect(node.isAlive).toBe(true);
   const leader = await cluster.leader();
   const term = (await leader.haMetrics()).get("ramforge_ha_term") ?? 0;
   // The first term, one for each killed leader, and one for each split vote.
   expect(term).toBeLessThanOrEqual(1 + 2 * leaderKills);
-  for (const [i, bytes] of late.entries())
-    expect((bytes - (early[i] ?? 0)) / 2 ** 20).toBeLessThan(GROWTH_MIB_MAX);
+  const [, warm = 0] = peaks;
+  expect(Math.max(...peaks) - warm, `MiB: ${peaks}`).toBeLessThan(GROWTH_MIB_MAX);
   await cluster.same();
   for (const node of cluster.nodes) {
     expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });
@@ -107,7 +106,7 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
   await cluster.ready();
   await cluster.same();
   const perSecond = Math.round((acts / DURATION_MS) * 1000);
-  return `${perSecond} acts/s, ${leaderKills} leaders killed, term ${term}, ${worstOf(times)}, MiB before each kill: ${peaks.join(" ")}`;
+  return `${perSecond} acts/s, ${leaderKills} leaders killed, term ${term}, ${worstOf(times)}, MiB: ${peaks.join(" ")}`;
 }
 
 test.each([1, 3])("%i nodes run typical workloads", async (nodes) => {

@@ -15,7 +15,7 @@ import type { HttpServices } from "../services.ts";
 
 // Without `validatorUrl: null`, Swagger UI would send requests to another host.
 const SWAGGER_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ayder API</title>
-<meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">
+<meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="/console/icon.svg">
 <link rel="stylesheet" href="/swagger/swagger-ui.css"><div id="swagger-ui"></div>
 <script src="/swagger/swagger-ui-bundle.js"></script>
 <script>document.documentElement.classList.toggle("dark-mode", matchMedia("(prefers-color-scheme: dark)").matches);

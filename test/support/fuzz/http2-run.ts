@@ -70,7 +70,9 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
           stories += 1;
           if (stories % PROGRESS_STORIES === 0)
             options.progress?.(`${stories} stories, ${replies} replies, ${resident(pid)} MiB`);
-          replies += await tell(port, drawer.next(), drawer.random);
+          // `+= await` would overwrite what other workers add during the wait.
+          const count = await tell(port, drawer.next(), drawer.random);
+          replies += count;
         }
       }),
     );

@@ -1,6 +1,7 @@
 // Measures how consumers that read a whole topic affect the writers and the leader. Sends produce requests at a fixed
 // rate, in turns without and with such consumers, and counts the elections.
 // Usage: bun bench/replay.ts [--mib 1024] [--readers 16] [--rate 1000] [--seconds 15] [--rounds 2] [--nodes 3]
+//        [--settle 60]
 
 import { parseArgs } from "node:util";
 import { batchWork, consumeWork, produceWork, runLoad } from "../src/load/mod.ts";
@@ -15,6 +16,8 @@ const { values } = parseArgs({
     seconds: { type: "string", default: "15" },
     rounds: { type: "string", default: "2" },
     nodes: { type: "string", default: "3" },
+    /** Seconds between filling the topic and the first round. A virtual disk is slow for a while after gigabytes of writes. */
+    settle: { type: "string", default: "60" },
     name: { type: "string", default: "replay" },
     /** URL of the leader. Only for internal use: this program starts itself with this option to run the consumers. */
     from: { type: "string" },
@@ -46,6 +49,7 @@ for (let written = 0; written < Number(values.mib); written += 1) {
   });
   if (!reply.ok) throw new Error(`Cannot fill the topic: ${await reply.text()}`);
 }
+await Bun.sleep(Number(values.settle) * 1000);
 const termNow = async (): Promise<number> =>
   (await leader.haMetrics()).get("ramforge_ha_term") ?? 0;
 const term = await termNow();
@@ -73,6 +77,9 @@ for (let round = 0; round < Number(values.rounds); round++) {
   beside.push((await write()).latency.p99);
   await reader.exited;
   read = JSON.parse(await output);
+  console.log(
+    `round ${round + 1}: p99 ${alone.at(-1)} ms alone, ${beside.at(-1)} ms beside readers`,
+  );
 }
 const result = {
   ...(await circumstances(import.meta.dir)),

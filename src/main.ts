@@ -29,6 +29,7 @@ import {
   lockDirectory,
   openDisk,
   reportStarted,
+  scheduleAsBatch,
   suspensionClock,
   volumeBytes,
 } from "./io/mod.ts";
@@ -551,6 +552,7 @@ function lazyMetrics(
 const argv = process.argv.slice(2);
 const command = parseCommand(argv);
 if (argv[0] === QUERY_PROCESS_COMMAND) {
+  scheduleAsBatch();
   await serveQueries();
 } else if (command.ok && command.value.name === "serve" && !command.value.isHelp) {
   await serve(command.value.argv);

@@ -23,9 +23,13 @@ const SYMBOLS = {
   poll: { args: ["ptr", "u64", "i32"], returns: "i32" },
   write: { args: ["i32", "ptr", "u64"], returns: "i64" },
   clock_gettime: { args: ["i32", "ptr"], returns: "i32" },
+  syscall: { args: ["i64", "i64", "ptr", "i64"], returns: "i32" },
   _exit: { args: ["i32"], returns: "void" },
   __errno_location: { args: [], returns: "ptr" },
 } as const;
+
+/** Number of the system call, for which older versions of libc have no function. */
+const SCHED_SETATTR = process.arch === "arm64" ? 274 : 314;
 
 // Linux has the same values on x64 and arm64.
 const LOCK_EX_NB = 2 | 4;
@@ -85,6 +89,8 @@ export interface Libc {
   writeSoon(descriptor: number, line: string, withinMs: number): void;
   /** Milliseconds for which the machine was suspended since it booted, accurate to about a millisecond. */
   suspendedMs(): number;
+  /** Sets how the kernel schedules a thread. @param attributes A `struct sched_attr` in a buffer that cannot move. */
+  schedule(thread: number, attributes: DataView): number;
   /** Ends the process with all its threads at once, whatever they are doing. */
   exitNow(status: number): void;
 }
@@ -124,7 +130,7 @@ export function loadLibc(): Libc {
 function load(): Libc {
   const symbols = openFirst();
   const { flock, memfd_create, socketpair, getsockopt, getsockname, setsockopt } = symbols;
-  const { getpeername } = symbols;
+  const { getpeername, syscall } = symbols;
   const { poll, write, socket, sendto, close, clock_gettime, _exit, __errno_location } = symbols;
   const times = new DataView(new ArrayBuffer(1024));
   // The error number is read right after the failed call, before another call can overwrite it.
@@ -217,6 +223,7 @@ function load(): Libc {
         Number(times.getBigInt64(at, true)) * 1000 + Number(times.getBigInt64(at + 8, true)) / 1e6;
       return msAt(16) - msAt(0);
     },
+    schedule: (thread, attributes) => outcome(syscall(SCHED_SETATTR, thread, ptr(attributes), 0)),
     exitNow: (status) => _exit(status),
   };
 }

@@ -3,6 +3,7 @@
 // means that the bytes are on the medium; memory that was passed in is not accessed after its completion. Called by `main.ts`
 // and `cli/`, which lock the directory first, and open one disk on it.
 
+export { scheduleAsBatch } from "./batch-scheduling.ts";
 export { openDisk, probeDisk } from "./detect.ts";
 export { attempt } from "./file-errors.ts";
 export { NodeFiles, volumeBytes } from "./files.ts";

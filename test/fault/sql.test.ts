@@ -164,3 +164,15 @@ test("a statement ends when its client leaves", async () => {
   expect(await answer).toBe("left");
   await waitUntil("the process has ended", () => !isRunning(pid), 10_000);
 }, 300_000);
+
+test("the kernel schedules a query process as a batch job, but not the node", async () => {
+  const { node, sql } = await start();
+  await using _ = node;
+  await sql("select 1");
+  // Field 41 of /proc/PID/stat is the policy, and 3 is SCHED_BATCH.
+  const isBatch = (pid: number): boolean =>
+    readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ")[38] === "3";
+
+  await waitUntil("a process is a batch job", () => queryProcesses(node.pid).some(isBatch));
+  expect(isBatch(node.pid)).toBe(isBatch(process.pid));
+}, 300_000);

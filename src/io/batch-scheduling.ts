@@ -1,0 +1,30 @@
+// Tells the kernel that this process computes for long, so that a node on the same processors does not wait for it.
+
+import { readdirSync } from "node:fs";
+import { getPriority } from "node:os";
+import { loadLibc } from "./ffi-libc.ts";
+
+const SCHED_BATCH = 3;
+const ATTRIBUTES_BYTES = 48;
+/** Longer than the default of at most 3 ms. Since Linux 6.12, a thread that wakes up preempts one with a longer time slice. */
+const SLICE_NS = 10_000_000n;
+
+/**
+ * Lets the threads of this process preempt no others, and lets others preempt them (sched_setattr(2)). Their share of the
+ * processor time stays the same. Does nothing on a system that does not allow it.
+ */
+export function scheduleAsBatch(): void {
+  // struct sched_attr: size, policy, flags, nice value, real-time priority, time slice.
+  const attributes = new DataView(new ArrayBuffer(1024));
+  attributes.setUint32(0, ATTRIBUTES_BYTES, true);
+  attributes.setUint32(4, SCHED_BATCH, true);
+  attributes.setBigUint64(24, SLICE_NS, true);
+  try {
+    attributes.setInt32(16, getPriority(), true);
+    // New threads inherit the attributes.
+    for (const thread of readdirSync("/proc/self/task"))
+      loadLibc().schedule(Number(thread), attributes);
+  } catch {
+    // Without /proc or libc, the process keeps the default scheduling.
+  }
+}

@@ -6,7 +6,7 @@ import type { LeasedMessage } from "../model/queue.ts";
 import { RecordCursor } from "../model/record.ts";
 import { heldReply } from "./held-reply.ts";
 import { endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
-import { JSON_HEADERS } from "./replies.ts";
+import { bytesReply } from "./replies.ts";
 import type { Outcome } from "./route.ts";
 import type { HttpServices } from "./services.ts";
 
@@ -85,7 +85,7 @@ export class LeasedRecords {
     writer.text(`],"count":${this.#count}}\n`);
     const reply: Outcome =
       writer.length <= limits.SMALL_REPLY_BYTES
-        ? { ok: true, value: new Response(writer.view(), JSON_HEADERS) }
+        ? { ok: true, value: bytesReply(writer.view()) }
         : heldReply(services, [writer.take()], "application/json", reuseMemory);
     endWriter(writer);
     return reply;

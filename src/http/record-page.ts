@@ -9,7 +9,7 @@ import { fail, succeed } from "../lib/result.ts";
 import { RecordCursor } from "../model/record.ts";
 import { heldReply } from "./held-reply.ts";
 import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
-import { JSON_HEADERS, withLogId } from "./replies.ts";
+import { bytesReply, withLogId } from "./replies.ts";
 import type { Held } from "./reply-memory.ts";
 import { damageRefusal, type Outcome } from "./route.ts";
 import type { HttpServices } from "./services.ts";
@@ -211,11 +211,10 @@ export class RecordPage {
     if (this.#count === 0) writer.text(BEGINNING);
     const isTruncated = this.parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
     writer.text(`],"count":${this.#count}${endOf()},"truncated":${isTruncated}}\n`);
-    // `Response` copies the bytes, so the buffer can be reused.
     this.#held?.release();
     const reply =
       this.#pieces.length === 0 && writer.length <= limits.SMALL_REPLY_BYTES
-        ? succeed(new Response(writer.view(), JSON_HEADERS))
+        ? succeed(bytesReply(writer.view()))
         : heldReply(services, [...this.#pieces, writer.take()], "application/json", reuseMemory);
     endWriter(writer);
     if (reply.ok) withLogId(reply.value, services.broker.logId);

@@ -22,6 +22,24 @@ export const jsonReply = (body: unknown): Response => textReply(JSON.stringify(b
 export const textReply = (json: string): Response => new Response(`${json}\n`, JSON_HEADERS);
 
 /**
+ * Largest body that Bun 1.4.5 sends together with its headers when a handler answers in a later turn. With a larger one, each
+ * name, colon and value of a header is a system call and a packet of its own. This does not happen to a stream.
+ */
+const ONE_SEND_BYTES_MAX = 15_360;
+
+/** A reply with a copy of finished JSON bytes, so the caller can reuse their buffer. */
+export function bytesReply(json: Uint8Array): Response {
+  if (json.length <= ONE_SEND_BYTES_MAX) return new Response(json, JSON_HEADERS);
+  const body = new ReadableStream<Uint8Array>({
+    start: (controller) => {
+      controller.enqueue(json.slice());
+      controller.close();
+    },
+  });
+  return new Response(body, JSON_HEADERS);
+}
+
+/**
  * Builds the reply to a write from its outcome.
  * @param firstOffset The first offset of the records, or the `cas` of a key.
  * @param raftIndex Index of the log entry; 0: the write is not in the log.

@@ -22,8 +22,8 @@ export const jsonReply = (body: unknown): Response => textReply(JSON.stringify(b
 export const textReply = (json: string): Response => new Response(`${json}\n`, JSON_HEADERS);
 
 /**
- * Largest body that Bun 1.4.5 sends together with its headers when a handler answers in a later turn. With a larger one, each
- * name, colon and value of a header is a system call and a packet of its own. This does not happen to a stream.
+ * Largest body that Bun 1.4.5 sends together with its headers when a handler answers asynchronously. With a larger body, Bun
+ * makes one system call for each name, colon and value of a header, unless the body is a stream.
  */
 const ONE_SEND_BYTES_MAX = 15_360;
 

@@ -1,4 +1,4 @@
-// Tells the kernel that this process computes for long, so that a node on the same processors does not wait for it.
+// Asks the kernel to schedule a query process as a batch job, so that the node can preempt it.
 
 import { readdirSync } from "node:fs";
 import { getPriority } from "node:os";

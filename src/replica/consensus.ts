@@ -20,11 +20,11 @@ export interface RaftEffects {
   readonly lose: () => void;
   /** Another leader has written other entries in place of those from `index` on. */
   readonly truncate: (index: number) => void;
-  /** A majority has confirmed the leadership: the read with this number may be answered once `index` is applied. */
+  /** A majority has confirmed the leadership: the read with the id `context` may be answered once `index` is applied. */
   readonly confirmRead: (context: number, index: number) => void;
   /** The leader offers its files up to `index`. */
   readonly takeOffer: (from: string, index: number) => void;
-  /** The read with this number will not be confirmed. */
+  /** Raft cannot confirm the leadership for the linearizable read with the id `context`. */
   readonly failRead: (context: number) => void;
   /** This node has become the leader. */
   readonly lead: () => void;

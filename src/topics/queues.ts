@@ -73,7 +73,7 @@ export class Queue {
 export class QueueTable {
   readonly #messages: MessageTable;
   readonly #byId = new Map<number, Queue>();
-  /** By topic and name of the group. */
+  /** The work queues, by topic id and group name. */
   readonly #byName = new Map<number, Map<string, Queue>>();
   /** Messages of deleted queues, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<void>[] = [];

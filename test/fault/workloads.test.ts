@@ -16,7 +16,7 @@ const DURATION_MS = Number(WORKLOAD_S ?? 5) * 1000;
 setDefaultTimeout(2 * DURATION_MS + 120_000);
 const KILL_MS = Math.min(60_000, DURATION_MS / 2);
 const ATTEMPT_MS_MAX = 10_000;
-/** Allowed growth of the largest node's memory after the second kill, for caches and garbage. */
+/** MiB by which the highest resident memory among the nodes may grow after warm-up, which ends with the second kill. */
 const GROWTH_MIB_MAX = 150;
 
 const chosen = WORKLOADS.filter(
@@ -73,7 +73,7 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
   let leaderKills = 0;
   const largestMib = () =>
     Math.round(Math.max(...cluster.nodes.map(({ process }) => resident(process.pid))));
-  /** MiB of the largest node before each kill, and at the end. */
+  /** Highest resident memory among the nodes in MiB, measured before each kill and at the end. */
   const peaks: number[] = [];
   for (let kill = 1; kill * KILL_MS <= DURATION_MS; kill++) {
     await Bun.sleep(KILL_MS / 2);

@@ -18,6 +18,7 @@ export class Incarnations {
   /** Epoch of the newest membership without this node that a peer has sent. */
   #removedEpoch = 0;
   #toldMs = 0;
+  #toldIndex = 0;
 
   /** @param addresses Configured nodes. */
   constructor(consensus: Consensus, addresses: readonly PeerAddress[]) {
@@ -105,17 +106,25 @@ export class Incarnations {
     this.#consensus.wantTurn();
   }
 
-  /** Notes and tells how far logs are durable. Call at each round of upkeep. */
-  tick(now: number): void {
-    const { durableCommit, membership, raft, tuning } = this.#consensus;
-    // A leader learns from acknowledgements how far each member's log is durable.
+  /** Notes how far each member's log is durable, which a leader knows from acknowledgements. */
+  noteAcknowledged(): void {
+    const { membership, positions, raft } = this.#consensus;
     for (const member of raft.role === "leader" ? membership.members : []) {
       const matchIndex = raft.progress.get(member.nodeId)?.matchIndex ?? 0;
-      this.#consensus.positions.reached(member, Math.min(matchIndex, raft.commitIndex));
+      positions.reached(member, Math.min(matchIndex, raft.commitIndex));
     }
-    if (now - this.#toldMs < tuning.positionTellMs) return;
+  }
+
+  /** Notes and tells how far logs are durable. Call at each round of upkeep. */
+  tick(now: number): void {
+    const { durableCommit, tuning } = this.#consensus;
+    this.noteAcknowledged();
+    const isDue = now - this.#toldMs >= tuning.positionTellMs;
+    // A new position is sent at once: until then only the leader knows it, and the next leader would accept an old copy.
+    if (isDue || durableCommit > this.#toldIndex) this.#tellMembers(durableCommit);
+    this.#toldIndex = durableCommit;
+    if (!isDue) return;
     this.#toldMs = now;
-    this.#tellMembers(durableCommit);
     if (!this.isRemoved) this.#tellRemoved();
   }
 

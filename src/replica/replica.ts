@@ -568,6 +568,7 @@ export class Replica {
 
   /** Stops accepting requests. Further turns finish what is in flight; `isIdle` tells when that is done. */
   stop(): void {
+    this.#incarnations.noteAcknowledged();
     this.gate.isStopping = true;
     this.gate.isReady = false;
     this.reads.close(STOPPING);

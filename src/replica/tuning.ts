@@ -59,7 +59,7 @@ export interface ReplicaTuning {
   readonly transferIntervalMs: number;
   /** Milliseconds between two saves of how far the log is durable. Recovery compares that with the files that it finds. */
   readonly positionSaveMs: number;
-  /** Milliseconds between two messages that tell the other nodes how far this log is committed and durable. */
+  /** Milliseconds after which a node tells the others again how far its log is committed and durable, if that is unchanged. */
   readonly positionTellMs: number;
   /** How often a stopping node tries to hand over leadership. */
   readonly handOversMax: number;

@@ -201,11 +201,14 @@ test("a member that starts on an old copy of its data learns this, even after al
   await follower.kill();
   follower.wipe();
   cpSync(copy, follower.dataDir, { recursive: true });
-  // The former leader restarts, so it has only what it has saved.
+  // The former leader restarts, so it has only what it has saved. The third node stays offline, so it cannot re-sync the copy.
+  const third = cluster.nodes.find((node) => node !== leader && node !== follower);
   await leader.kill("SIGTERM");
+  await third?.kill("SIGTERM");
   leader.start();
   follower.start();
   await follower.line("data_is_old_copy");
+  third?.start();
   await cluster.ready();
   expect(follower.isAlive).toBe(true);
   await cluster.same();

@@ -13,6 +13,7 @@ import type { Clock, Replica } from "../../../src/replica/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { TappedTransport } from "../peers/tapped-transport.ts";
 import type { SimCluster } from "./cluster.ts";
+import type { SimDirectory } from "./directory.ts";
 import { SimDisk } from "./disk.ts";
 import { BROKER_LIMITS } from "./limits.ts";
 
@@ -77,11 +78,11 @@ export class SimMember {
     this.disk = this.#newDisk();
   }
 
-  #newDisk(): SimDisk {
+  #newDisk(files?: SimDirectory): SimDisk {
     const { freeBytesLimit = 2 ** 26 } = this.#cluster.options;
     this.#disks += 1;
     const prng = this.#prng.fork(`disk ${this.#disks}`);
-    return new SimDisk({ prng, sectorBytes: 512, freeBytesLimit, writesOnce: true });
+    return new SimDisk({ prng, sectorBytes: 512, freeBytesLimit, writesOnce: true }, files);
   }
 
   get hasReplica(): boolean {
@@ -160,10 +161,10 @@ export class SimMember {
     this.start();
   }
 
-  /** Replaces the disk with an empty one. */
-  wipe(): void {
+  /** Replaces the disk with one that is empty, or has these files. */
+  wipe(files?: SimDirectory): void {
     if (this.isUp) this.powerLoss();
-    this.disk = this.#newDisk();
+    this.disk = this.#newDisk(files);
   }
 
   #listed(): readonly PeerAddress[] {

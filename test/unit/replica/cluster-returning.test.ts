@@ -197,3 +197,38 @@ test("a node whose files contain another history than the leader's moves them aw
 
   for (const node of own.cluster.nodes) expect(node.texts(own.topic)).toEqual(["ours", "next"]);
 });
+
+test("a follower recognises the old copy of a member that acknowledged a write 100 ms before it stopped", () => {
+  const cluster = SimCluster.ready();
+  const topic = cluster.topic("t");
+  cluster.settle();
+  const leader = cluster.leader();
+  const [copied] = cluster.followers();
+  const copy = copied.disk.files.copy(2 ** 26);
+  copied.restart();
+  cluster.settle();
+  cluster.produce(topic, "after the copy");
+  cluster.until(() => copied.texts(topic).length === 1);
+  cluster.pass(100);
+
+  leader.kill();
+  copied.wipe(copy);
+  copied.start();
+  cluster.pass(3000);
+
+  expect(copied.hasSaid("data_is_old_copy")).toBe(true);
+});
+
+test("a leader that stops remembers the last acknowledgement of each member", () => {
+  const cluster = SimCluster.ready();
+  const topic = cluster.topic("t");
+  cluster.settle();
+  const leader = cluster.leader();
+  const { raft, consensus, membership } = leader.replica;
+  const { raftIndex } = leader.stored(leader.send(topic, "last"));
+  cluster.until(() => raft.progress.values().every(({ matchIndex }) => matchIndex === raftIndex));
+
+  leader.replica.stop();
+
+  expect(consensus.positions.save(membership)).toEqual([raftIndex, raftIndex, raftIndex]);
+});

@@ -62,7 +62,7 @@ export class Producer {
     const bytes = Batcher.dataBytes(request);
     const tooLarge = replica.gate.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
-    replica.batcher.open(bytes + rememberedBytes(key), replica.now);
+    replica.batcher.open(key === undefined ? bytes : bytes + rememberedBytes(key), replica.now);
     replica.batcher.addRecords(topic.id, partition, baseOffset, request);
     topic.reservedOffset[partition] = baseOffset + request.count;
     if (key !== undefined) {

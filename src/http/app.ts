@@ -2,10 +2,11 @@
 
 import { Elysia } from "elysia";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { refusalOf } from "./auth.ts";
 import { withCors } from "./cors.ts";
 import { foreignHostRefusal, isForAnyHost } from "./known-token.ts";
 import { afterBody } from "./read-on.ts";
-import { failed, grantOf, type Params, type Route, refusalOf } from "./route.ts";
+import { failed, grantOf, type Params, type Route } from "./route.ts";
 import { decodePathText } from "./schemas/parameters.ts";
 import type { HttpServices } from "./services.ts";
 import { pathOf } from "./target.ts";
@@ -75,7 +76,7 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
       refusal === undefined
         ? route.serve(request, params)
         : afterBody(services.alarms, request, services.errors.reply(refusal, request));
-    return withCors(corsOrigins, request, reply);
+    return corsOrigins.length === 0 ? reply : withCors(corsOrigins, request, reply);
   };
   for (const route of routes) {
     app.route(

@@ -2,6 +2,7 @@
 
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Access, RateLimit, Token } from "../config/mod.ts";
+import { type Refusal, refuse } from "../model/errors.ts";
 import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts";
 
 const RANK: Record<Access, number> = { read: 0, write: 1, full: 2 };
@@ -201,4 +202,33 @@ export class Authority {
       hash = Math.imul(hash ^ header.charCodeAt(i), 0x01_00_01_93);
     return hash;
   }
+}
+
+/** Checks a token against the access level of a route; undefined when the request may pass. */
+export function refusalOf(grant: Grant | undefined, access: Access): Refusal | undefined {
+  if (grant === undefined) return refuse("unauthorized");
+  if (!grant.allows(access)) {
+    return refuse(
+      "forbidden",
+      `Token does not allow this request, which needs the scope ${access === "full" ? "admin" : access}`,
+    );
+  }
+  if (grant.limiter === undefined) return undefined;
+  const seconds = grant.limiter.take(Date.now());
+  if (seconds === 0) return undefined;
+  return refuse("rate_limited", `Token is over its rate limit: try again in ${seconds} s`, {
+    retry_after: seconds,
+  });
+}
+
+/** Checks a token against the topic of a request; undefined when the request may pass. */
+export function topicRefusal(grant: Grant | undefined, topic: string): Refusal | undefined {
+  if (grant === undefined || grant.covers(topic)) return undefined;
+  return refuse("forbidden", `Token does not cover the topic ${topic}`);
+}
+
+/** Checks a token against the namespace of a request; undefined when the request may pass. */
+export function namespaceRefusal(grant: Grant | undefined, namespace: string): Refusal | undefined {
+  if (grant === undefined || grant.covers(namespace)) return undefined;
+  return refuse("forbidden", `Token does not cover the namespace ${namespace}`);
 }

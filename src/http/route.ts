@@ -7,7 +7,7 @@ import { DamagedRecords, DiskFailure } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { readBody } from "./admission.ts";
-import type { Grant } from "./auth.ts";
+import { type Grant, namespaceRefusal, refusalOf, topicRefusal } from "./auth.ts";
 import { afterBody } from "./read-on.ts";
 import { checkJson, type ParameterSchema } from "./schemas/check.ts";
 import type { HttpServices } from "./services.ts";
@@ -114,35 +114,6 @@ function grantInUrl(
     doc.isStream === true || (doc.isStream === "watch" && /[?&]watch=1(?:&|$)/.test(url));
   const token = isStream ? /[?&]access_token=([^&]+)/.exec(url)?.[1] : undefined;
   return token === undefined ? undefined : authority.signedGrant(token);
-}
-
-/** Checks a token against the access level of a route; undefined when the request may pass. */
-export function refusalOf(grant: Grant | undefined, access: Access): Refusal | undefined {
-  if (grant === undefined) return refuse("unauthorized");
-  if (!grant.allows(access)) {
-    return refuse(
-      "forbidden",
-      `Token does not allow this request, which needs the scope ${access === "full" ? "admin" : access}`,
-    );
-  }
-  if (grant.limiter === undefined) return undefined;
-  const seconds = grant.limiter.take(Date.now());
-  if (seconds === 0) return undefined;
-  return refuse("rate_limited", `Token is over its rate limit: try again in ${seconds} s`, {
-    retry_after: seconds,
-  });
-}
-
-/** Checks a token against the topic of a request; undefined when the request may pass. */
-export function topicRefusal(grant: Grant | undefined, topic: string): Refusal | undefined {
-  if (grant === undefined || grant.covers(topic)) return undefined;
-  return refuse("forbidden", `Token does not cover the topic ${topic}`);
-}
-
-/** Checks a token against the namespace of a request; undefined when the request may pass. */
-export function namespaceRefusal(grant: Grant | undefined, namespace: string): Refusal | undefined {
-  if (grant === undefined || grant.covers(namespace)) return undefined;
-  return refuse("forbidden", `Token does not cover the namespace ${namespace}`);
 }
 
 /** Checks the scope of a token against the topic or namespace in the path; undefined when the request may pass. */

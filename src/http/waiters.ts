@@ -4,10 +4,10 @@
 // out in between, the client gets the known outcome and the slot is abandoned. An abandoned slot is reused, under a new number,
 // only when no other slot is free. So nodes that are down for long cannot fill the table.
 
-import { limits } from "../config/mod.ts";
+import { type Config, limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { ProduceSink } from "../model/produce.ts";
+import type { Ack, ProduceSink } from "../model/produce.ts";
 import type { Admission } from "./admission.ts";
 import type { Alarms } from "./alarms.ts";
 import type { ErrorReplies } from "./errors.ts";
@@ -375,3 +375,11 @@ export class Waiters implements ProduceSink {
     this.#answer(slot, this.#errors.reply(refusal));
   }
 }
+
+/** Which nodes must have synced a write before the reply. `timeout_ms=0` means the leader alone and overrides `ack`. */
+export const ackOf = (ack: Ack | undefined, timeoutMs: number | undefined): Ack =>
+  timeoutMs === 0 ? "leader" : (ack ?? "configured");
+
+/** Milliseconds that a write waits to be committed. Undefined or 0: the configured timeout. */
+export const timeoutOf = (timeoutMs: number | undefined, { writeTimeoutMs }: Config): number =>
+  timeoutMs !== undefined && timeoutMs > 0 ? timeoutMs : writeTimeoutMs;

@@ -3,31 +3,15 @@
 // This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of
 // the reply.
 
-import { type Config, limits } from "../config/mod.ts";
+import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Ack } from "../model/produce.ts";
 import { bodyCutOff, declaredLength, readPieces, tooLarge } from "./admission.ts";
-import type { Grant } from "./auth.ts";
+import { type Grant, refusalOf } from "./auth.ts";
 import { type Packing, packingOf } from "./packed-body.ts";
 import { afterBody } from "./read-on.ts";
-import {
-  failed,
-  type Params,
-  type Route,
-  type RouteDoc,
-  refusalOf,
-  revealsState,
-} from "./route.ts";
+import { failed, type Params, type Route, type RouteDoc, revealsState } from "./route.ts";
 import type { WriteServices } from "./services.ts";
 import type { RouteStats } from "./stats.ts";
-
-/** Which nodes must have synced a write before the reply. `timeout_ms=0` means the leader alone and overrides `ack`. */
-export const ackOf = (ack: Ack | undefined, timeoutMs: number | undefined): Ack =>
-  timeoutMs === 0 ? "leader" : (ack ?? "configured");
-
-/** Milliseconds that a write waits to be committed. Undefined or 0: the configured timeout. */
-export const timeoutOf = (timeoutMs: number | undefined, { writeTimeoutMs }: Config): number =>
-  timeoutMs !== undefined && timeoutMs > 0 ? timeoutMs : writeTimeoutMs;
 
 /** A request with its complete body. */
 export interface WriteCall {

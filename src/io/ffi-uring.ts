@@ -74,6 +74,10 @@ export class RingError extends Error {
 
 /** One ring, owned by one thread. */
 export class Ring {
+  /** Tag of the completion that `next` has taken. */
+  tag = 0;
+  /** Result of that completion: a count, or the negated error number. */
+  result = 0;
   readonly #library: UringLibrary;
   /** Holds `struct io_uring` itself, which must not move. */
   readonly #memory = new Uint8Array(new ArrayBuffer(RING_BYTES));
@@ -147,31 +151,24 @@ export class Ring {
     return this.#library.io_uring_submit(this.#pointer);
   }
 
-  /**
-   * Handles every completion that is available.
-   * @param take Called with the tag and the result: a count, or the negated error number. May prepare and submit.
-   */
-  reap(take: (tag: number, result: number) => void): void {
-    if (!this.#isOpen) return;
+  /** Takes the oldest completion into `tag` and `result`. Returns false when there is none. */
+  next(): boolean {
+    if (!this.#isOpen) return false;
     // Atomics order the reads of completions after that of the tail, and the new head after those reads. The kernel does the
     // same.
-    let head = Atomics.load(this.#head, 0);
-    while (head !== Atomics.load(this.#tail, 0)) {
-      const at = (head & this.#completionMask) * COMPLETION_BYTES;
-      const tag = this.#completions.getUint32(at, true);
-      const result = this.#completions.getInt32(at + 8, true);
-      head = (head + 1) | 0;
-      // The place is returned to the kernel before `take` is called, which may call `reap` again.
-      Atomics.store(this.#head, 0, head);
-      take(tag, result);
-      head = Atomics.load(this.#head, 0);
-    }
+    const head = Atomics.load(this.#head, 0);
+    if (head === Atomics.load(this.#tail, 0)) return false;
+    const at = (head & this.#completionMask) * COMPLETION_BYTES;
+    this.tag = this.#completions.getUint32(at, true);
+    this.result = this.#completions.getInt32(at + 8, true);
+    Atomics.store(this.#head, 0, (head + 1) | 0);
+    return true;
   }
 
   /** Releases the ring. No entry may be in flight. */
   close(): void {
     if (!this.#isOpen) return;
-    // From here on the mapped memory is invalid: `reap` must not read it.
+    // From here on the mapped memory is invalid: `next` must not read it.
     this.#isOpen = false;
     this.#library.io_uring_queue_exit(this.#pointer);
   }

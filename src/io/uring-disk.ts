@@ -95,7 +95,6 @@ export class UringDisk implements WatchingDisk {
   #breakage: FileError | undefined;
   #isClosed = false;
   #whenIdle: (() => void) | undefined;
-  readonly #take = (tag: number, result: number): void => this.#taken(tag, result);
 
   private constructor(directory: string, library: UringLibrary, wakeDescriptor: number) {
     this.#directory = directory;
@@ -238,7 +237,7 @@ export class UringDisk implements WatchingDisk {
       this.#reads.add({ name, descriptor, position, into, address, length, resolve, reject });
       this.#startReads();
       // A read from the page cache is complete already, and need not wait for the socket.
-      this.#ring.reap(this.#take);
+      this.#reap();
     });
   }
 
@@ -316,12 +315,17 @@ export class UringDisk implements WatchingDisk {
   /** The socket has received bytes: some chains have ended. */
   #woken(bytes: number): void {
     this.#wakesToReceive -= bytes;
-    this.#ring.reap(this.#take);
+    this.#reap();
     // A byte could arrive before its completion is visible. That was never observed, but the wake would be lost: check again.
     if (this.#wakesToReap > this.#wakesToReceive) setImmediate(() => this.#woken(0));
     this.#startReads();
     if (this.#completions.length > 0) this.onWake();
     this.#checkIdle();
+  }
+
+  /** Handles every completion that is available. */
+  #reap(): void {
+    while (this.#ring.next()) this.#taken(this.#ring.tag, this.#ring.result);
   }
 
   #taken(tag: number, result: number): void {

@@ -1,8 +1,8 @@
 // Elections (Raft §5.2 and §5.4.1), with pre-votes (dissertation §9.6). A leader that hears from no majority of the voters
 // steps down (check-quorum, §6.2).
 
+import { type VoteOutcome, voteOutcome } from "./configuration.ts";
 import type { VoteMessage, VoteReply } from "./messages.ts";
-import { type VoteOutcome, voteOutcome } from "./quorum.ts";
 import { ageForwardedReads, broadcastHeartbeat } from "./reads.ts";
 import { type Owed, promise, send } from "./ready.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";

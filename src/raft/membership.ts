@@ -1,8 +1,7 @@
 // A node switches to a new configuration when it has applied and saved the entry. Nodes do so at different times.
 
 import { assert } from "../lib/assert.ts";
-import { type Configuration, isVoter } from "./configuration.ts";
-import { quorumIndex } from "./quorum.ts";
+import { type Configuration, isVoter, quorumIndex } from "./configuration.ts";
 import { endRound } from "./reads.ts";
 import type { Owed } from "./ready.ts";
 import { advanceCommit } from "./replication.ts";
@@ -38,7 +37,6 @@ export function configure(
  * entries that the voter lacks.
  */
 export function leaveIfTold(state: RaftState, owed: Owed): void {
-  if (!state.isLeaving) return;
   const told = quorumIndex(state.configuration, (nodeId) => {
     const progress = state.progress.get(nodeId);
     return Math.min(progress?.sentCommitIndex ?? 0, (progress?.nextIndex ?? 1) - 1);

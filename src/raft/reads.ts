@@ -2,7 +2,7 @@
 // still leads. Followers confirm this by answering a round of heartbeats that began after the read arrived. All reads that
 // wait when a round begins share it, and there is only one round at a time.
 
-import { voteOutcome } from "./quorum.ts";
+import { voteOutcome } from "./configuration.ts";
 import { type Owed, send } from "./ready.ts";
 import type { AskedRead, RaftState } from "./state.ts";
 

@@ -3,10 +3,9 @@
 // reports it with `sent`.
 
 import { assert } from "../lib/assert.ts";
-import { isVoter } from "./configuration.ts";
+import { isVoter, majorityIndex } from "./configuration.ts";
 import { type AppendMessage, type AppendReply, type HeartbeatReply, RUNS_MAX } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import { quorumIndex } from "./quorum.ts";
 import { beginRound, confirmRound } from "./reads.ts";
 import { type Owed, send } from "./ready.ts";
 import { commitTo, mayChangeConfiguration, type RaftState } from "./state.ts";
@@ -155,9 +154,8 @@ export function takeHeartbeatReply(state: RaftState, owed: Owed, reply: Heartbea
  * the commit index stays.
  */
 export function advanceCommit(state: RaftState, owed: Owed): boolean {
-  const index = quorumIndex(
-    state.configuration,
-    (nodeId) => state.progress.get(nodeId)?.matchIndex ?? 0,
+  const index = majorityIndex(
+    state.configuration.voters.map((nodeId) => state.progress.get(nodeId)?.matchIndex ?? 0),
   );
   // Raft §5.4.2: only entries of the current term commit by counting.
   if (index <= state.commitIndex || index < state.termStartIndex) return false;

@@ -85,7 +85,7 @@ export function step(state: RaftState, input: RaftInput): RaftReady {
   const wasLeader = state.role === "leader";
   const commitIndex = state.commitIndex;
   take(state, owed, input);
-  leaveIfTold(state, owed);
+  if (state.isLeaving) leaveIfTold(state, owed);
   const isLeader = state.role === "leader";
   if (isLeader && !wasLeader) owed.becameLeader = true;
   if (wasLeader && !isLeader) owed.lostLeadership = true;
@@ -187,7 +187,7 @@ function applied(state: RaftState, owed: Owed, index: number): void {
     `Entry ${index} was applied, but only ${state.commitIndex} is committed`,
   );
   state.appliedIndex = Math.max(state.appliedIndex, index);
-  countVotes(state, owed);
+  if (state.role !== "leader") countVotes(state, owed);
 }
 
 function compacted(state: RaftState, index: number): void {

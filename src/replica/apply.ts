@@ -3,7 +3,16 @@
 
 import { isKvCommand, type KvState, type Namespace } from "../kv/mod.ts";
 import { assert } from "../lib/assert.ts";
-import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../log/mod.ts";
+import {
+  type ChainEnd,
+  chainOf,
+  ENTRY_HEADER_BYTES,
+  ENTRY_KIND,
+  type EntryHeader,
+  newEntryHeader,
+  readEntryHeader,
+  type Slab,
+} from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
 import { COMMAND, CommandCursor } from "../model/command-codec.ts";
 import type { TopicsState } from "../topics/mod.ts";
@@ -54,22 +63,20 @@ export class Applier {
   }
 
   #command(commands: CommandCursor, index: number): void {
-    if (commands.kind === COMMAND.configured) {
+    if (commands.kind === COMMAND.chunk) this.#chunk(commands);
+    else if (isKvCommand(commands.kind)) this.onKeyChange(this.#kv.apply(commands, index), index);
+    else if (commands.kind === COMMAND.configured) {
       const command = commands.control();
       assert(command?.kind === "configured", `Entry ${index} states a membership`);
       this.configured = { membership: command.membership, index };
       this.onConfigured(command.membership, index);
-      return;
-    }
-    if (isKvCommand(commands.kind)) {
-      this.onKeyChange(this.#kv.apply(commands, index), index);
-      return;
-    }
-    if (commands.kind !== COMMAND.chunk) {
+    } else {
       const topic = this.#state.apply(commands);
       if (topic !== undefined) this.onTopicChange(topic.id);
-      return;
     }
+  }
+
+  #chunk(commands: CommandCursor): void {
     const { partition } = commands;
     const topic = this.#state.applyChunk(
       commands.topicId,
@@ -81,3 +88,82 @@ export class Applier {
     this.readers?.grantRecords(topic.id, partition, topic.nextOffset[partition] ?? 0);
   }
 }
+
+/** An entry in memory that is not applied yet. */
+export interface SealedEntry {
+  readonly index: number;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  /** Position of its header in `bytes`. */
+  readonly at: number;
+  /** The slab that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
+  readonly slab: Slab | undefined;
+}
+
+/** Entries that are not applied yet, in the order of the log. Their memory is kept until they are applied or truncated. */
+export class UnappliedEntries {
+  readonly #entries: SealedEntry[] = [];
+  readonly #header = newEntryHeader();
+  #bytes = 0;
+
+  /** Bytes of all these entries. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0;
+  }
+
+  /** Adds the next entry. */
+  add(entry: SealedEntry): void {
+    this.#entries.push(entry);
+    this.#bytes += sizeOf(entry);
+  }
+
+  /**
+   * Applies the entries up to `until` and releases their memory. Returns the position of the last one; undefined when there was
+   * none.
+   */
+  apply(until: number, applier: Applier): ChainEnd | undefined {
+    let count = 0;
+    for (const entry of this.#entries) {
+      if (entry.index > until) break;
+      const isEntry = readEntryHeader(entry.view, entry.at, this.#header);
+      assert(isEntry, "A sealed entry has a valid header");
+      applier.apply(entry.bytes, entry.view, entry.at, this.#header);
+      this.#letGo(entry);
+      count += 1;
+    }
+    this.#entries.splice(0, count);
+    return count === 0 ? undefined : chainOf(this.#header);
+  }
+
+  /** The entry `index`, and the position of the entry before it, which is `applied` when that one is applied already. */
+  cutAt(index: number, applied: ChainEnd): { readonly first: SealedEntry; readonly end: ChainEnd } {
+    const at = this.#at(index);
+    const first = this.#entries[at];
+    assert(first !== undefined && first.index === index, `Entry ${index} is not applied`);
+    const before = this.#entries[at - 1];
+    if (before === undefined) return { first, end: applied };
+    readEntryHeader(before.view, before.at, this.#header);
+    return { first, end: chainOf(this.#header) };
+  }
+
+  /** Releases the entries from `index` on, which are truncated from the log. */
+  cut(index: number): void {
+    for (const entry of this.#entries.splice(this.#at(index))) this.#letGo(entry);
+  }
+
+  #at(index: number): number {
+    return this.#entries.findIndex((entry) => entry.index >= index);
+  }
+
+  #letGo(entry: SealedEntry): void {
+    this.#bytes -= sizeOf(entry);
+    if (entry.slab !== undefined) entry.slab.pins -= 1;
+  }
+}
+
+/** An entry begins with its length. */
+const sizeOf = (entry: SealedEntry): number => entry.view.getUint32(entry.at, true);

@@ -21,22 +21,12 @@ import {
 import { CHUNK_COMMAND_BYTES, putChunk } from "../model/command-codec.ts";
 import type { ProduceRequest } from "../model/produce.ts";
 import { putRecord, recordSize } from "../model/record.ts";
+import type { SealedEntry } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
 import { REPLICA_TUNING } from "./tuning.ts";
 
 /** Space at the end of an entry for its padding. */
 const PADDING_BYTES = 8;
-
-/** An entry in memory that is not applied yet. */
-export interface SealedEntry {
-  readonly index: number;
-  readonly bytes: Uint8Array;
-  readonly view: DataView;
-  /** Position of its header in `bytes`. */
-  readonly at: number;
-  /** The slab that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
-  readonly slab: Slab | undefined;
-}
 
 /** Gives each entry its index and term. */
 type Proposer = Pick<Consensus, "propose">;

@@ -11,6 +11,8 @@ import type { Writes } from "./writes.ts";
 
 /** Settings and feature level of the cluster, on one node. */
 export class ClusterSettings {
+  /** The feature level at the last call of `saveFormat`; undefined before the first. */
+  savedLevel: number | undefined;
   readonly #consensus: Consensus;
   readonly #state: TopicsState;
   readonly #writes: Writes;
@@ -75,7 +77,8 @@ export class ClusterSettings {
 
   /** States in `meta.json` when older versions of the program can no longer read this log. */
   saveFormat(): void {
-    const format = dataFormat(this.#state.featureLevel);
+    this.savedLevel = this.#state.featureLevel;
+    const format = dataFormat(this.savedLevel);
     if (format === this.#format) return;
     this.#format = format;
     this.#consensus.log.saveMeta({ ...this.#consensus.identity.meta, format });

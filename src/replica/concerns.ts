@@ -6,7 +6,6 @@ import type { Membership } from "../model/cluster.ts";
 import type { Refusal } from "../model/errors.ts";
 import type { Ack, ProduceSink } from "../model/produce.ts";
 import type { ReplicaTuning } from "./tuning.ts";
-import { ProduceWaiters } from "./waiters.ts";
 
 /** How many voters must have synced a write before it is answered: a number, or a name. */
 export type WriteConcern = number | "majority" | "all";
@@ -128,5 +127,108 @@ export class Concerns {
       wide.unapplied.refuse(refusalOf, sink);
       wide.unconfirmed.wake(Number.MAX_SAFE_INTEGER, SYNCED.no, sink);
     }
+  }
+}
+
+/** Produce requests that wait for their entry, in the order of the log. A ring of numbers, without an object per request. */
+export class ProduceWaiters {
+  #entryIndex: Float64Array;
+  #firstOffset: Float64Array;
+  #waiter: Int32Array;
+  #count: Int32Array;
+  #partition: Int32Array;
+  #duplicate: Int8Array;
+  #head = 0;
+  #size = 0;
+
+  /** @param capacity Number of requests that fit at first, a power of two. The ring grows when needed. */
+  constructor(capacity: number) {
+    this.#entryIndex = new Float64Array(capacity);
+    this.#firstOffset = new Float64Array(capacity);
+    this.#waiter = new Int32Array(capacity);
+    this.#count = new Int32Array(capacity);
+    this.#partition = new Int32Array(capacity);
+    this.#duplicate = new Int8Array(capacity);
+  }
+
+  /** Number of waiting requests. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Adds a request. Entry indexes must not decrease. */
+  add(
+    entryIndex: number,
+    waiter: number,
+    firstOffset: number,
+    count: number,
+    partition: number,
+    duplicate: number,
+  ): void {
+    if (this.#size === this.#waiter.length) this.#grow();
+    const at = (this.#head + this.#size) & (this.#waiter.length - 1);
+    this.#entryIndex[at] = entryIndex;
+    this.#firstOffset[at] = firstOffset;
+    this.#waiter[at] = waiter;
+    this.#count[at] = count;
+    this.#partition[at] = partition;
+    this.#duplicate[at] = duplicate;
+    this.#size += 1;
+  }
+
+  /** Index of the entry that the oldest request waits for; `Infinity` when none is waiting. */
+  get nextIndex(): number {
+    return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#entryIndex[this.#head] as number);
+  }
+
+  /**
+   * Answers all requests that wait for an entry up to `index`: the entry is stored, and `synced` tells how widely it is synced.
+   * @param into Where these requests wait on, until more nodes have synced the entry.
+   */
+  wake(index: number, synced: number, sink: ProduceSink, into?: ProduceWaiters): void {
+    const mask = this.#waiter.length - 1;
+    while (this.#size > 0 && (this.#entryIndex[this.#head] as number) <= index) {
+      const at = this.#head;
+      this.#head = (at + 1) & mask;
+      this.#size -= 1;
+      const entryIndex = this.#entryIndex[at] as number;
+      const waiter = this.#waiter[at] as number;
+      const firstOffset = this.#firstOffset[at] as number;
+      const count = this.#count[at] as number;
+      const partition = this.#partition[at] as number;
+      const duplicate = this.#duplicate[at] as number;
+      into?.add(entryIndex, waiter, firstOffset, count, partition, duplicate);
+      sink.produced(waiter, firstOffset, count, partition, entryIndex, synced, duplicate);
+    }
+  }
+
+  /** Refuses all requests, each with what `refusalOf` returns for its entry. */
+  refuse(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
+    const mask = this.#waiter.length - 1;
+    while (this.#size > 0) {
+      const at = this.#head;
+      this.#head = (at + 1) & mask;
+      this.#size -= 1;
+      sink.refused(this.#waiter[at] as number, refusalOf(this.#entryIndex[at] as number));
+    }
+  }
+
+  #grow(): void {
+    const order = Array.from(
+      { length: this.#size },
+      (_, i) => (this.#head + i) & (this.#waiter.length - 1),
+    );
+    const grown = <T extends Float64Array | Int32Array | Int8Array>(from: T, into: T): T => {
+      for (const [i, at] of order.entries()) into[i] = from[at] as number;
+      return into;
+    };
+    const capacity = this.#waiter.length * 2;
+    this.#entryIndex = grown(this.#entryIndex, new Float64Array(capacity));
+    this.#firstOffset = grown(this.#firstOffset, new Float64Array(capacity));
+    this.#waiter = grown(this.#waiter, new Int32Array(capacity));
+    this.#count = grown(this.#count, new Int32Array(capacity));
+    this.#partition = grown(this.#partition, new Int32Array(capacity));
+    this.#duplicate = grown(this.#duplicate, new Int8Array(capacity));
+    this.#head = 0;
   }
 }

@@ -6,10 +6,9 @@ import { FatalError } from "../lib/fatal.ts";
 import type { Logger } from "../lib/logger.ts";
 import { type Disk, hasSetAside, type Identity, joinCluster } from "../log/mod.ts";
 import { fitsStateFile, type Member, type Membership, NO_JOINT_FIELDS } from "../model/cluster.ts";
-import type { Clock } from "./log-time.ts";
 import type { Joining } from "./options.ts";
 import { type ControlMessage, decodePeer, encodeControl } from "./peer-codec.ts";
-import type { PeerAddress, PeerHello, Transport } from "./ports.ts";
+import type { Clock, PeerAddress, PeerHello, Transport } from "./ports.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
 /** A node of the configured list. */

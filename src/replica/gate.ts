@@ -2,9 +2,9 @@
 
 import { type Refusal, refuse } from "../model/errors.ts";
 import { guessHttpUrl } from "./addresses.ts";
+import type { UnappliedEntries } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
 import type { PeerAddress } from "./ports.ts";
-import type { UnappliedEntries } from "./unapplied.ts";
 
 /** Bytes of a write besides a request's data: frame, header, one chunk command, one key, padding. */
 const ENTRY_OVERHEAD_BYTES = 1024;

@@ -4,11 +4,10 @@
 
 export { Batcher } from "./batcher.ts";
 export { Forming, type ListedNode } from "./forming.ts";
-export type { Clock } from "./log-time.ts";
 export type { Members } from "./members.ts";
 export { ALONE, noPeers } from "./no-peers.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
-export type { Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
+export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
 export { Replica } from "./replica.ts";
 export type { Tuning } from "./tuning.ts";
 export { namespaceWaitKey, topicRecordsKey } from "./waiters.ts";

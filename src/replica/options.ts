@@ -5,8 +5,7 @@ import type { LoopTrace } from "../lib/loop-trace.ts";
 import type { Disk, Identity, LogLimits } from "../log/mod.ts";
 import type { ProduceSink } from "../model/produce.ts";
 import type { WriteConcern } from "./concerns.ts";
-import type { Clock } from "./log-time.ts";
-import type { PeerAddress, RequestTurn, Transport } from "./ports.ts";
+import type { Clock, PeerAddress, RequestTurn, Transport } from "./ports.ts";
 import type { Tuning } from "./tuning.ts";
 
 /** Whether a node founded its cluster or joined it, in this run of the process. */

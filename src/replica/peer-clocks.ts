@@ -1,7 +1,7 @@
 // Wall clocks of the other nodes, as they reported them. A leader moves the log's time to its own clock, in one step or fast,
 // only if a majority agrees with that clock.
 
-import type { Clock } from "./log-time.ts";
+import type { Clock } from "./ports.ts";
 
 /** The last message of each peer. */
 export class PeerClocks {

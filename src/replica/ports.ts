@@ -1,4 +1,14 @@
-// What the replica needs from outside, besides a disk and a clock.
+// What the replica needs from outside, besides a disk.
+
+/** The clocks that the replica reads. */
+export interface Clock {
+  /** Milliseconds since the epoch, by the machine's wall clock; may jump. */
+  wallMs(): number;
+  /** Milliseconds since an arbitrary moment. Never jumps, and stands still while the machine is suspended. */
+  monotonicMs(): number;
+  /** Milliseconds for which the machine was suspended since it booted; absent when that cannot be measured. */
+  suspendedMs?(): number;
+}
 
 /** Asks for a turn soon, after the present one. Several calls before it runs cause one turn. */
 export type RequestTurn = () => void;

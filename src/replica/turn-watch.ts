@@ -4,7 +4,7 @@
 import { doublingBounds, Histogram } from "../lib/histogram.ts";
 import type { Logger } from "../lib/logger.ts";
 import { LoopTrace } from "../lib/loop-trace.ts";
-import type { Clock } from "./log-time.ts";
+import type { Clock } from "./ports.ts";
 import type { ReplicaTuning } from "./tuning.ts";
 
 /** Measures the turns of one replica. */

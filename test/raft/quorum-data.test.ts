@@ -1,8 +1,8 @@
 // Compares the computation of majorities with the test data of etcd, including every directive.
 
 import { describe, expect, test } from "bun:test";
+import { quorumIndex, voteOutcome } from "../../src/raft/configuration.ts";
 import type { Configuration } from "../../src/raft/mod.ts";
-import { quorumIndex, voteOutcome } from "../../src/raft/quorum.ts";
 import { type Directive, dataFilesIn, parseDataFile } from "./data-file.ts";
 import { NOBODY } from "./driver.ts";
 

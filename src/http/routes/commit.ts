@@ -3,16 +3,9 @@
 import type { InferOutput } from "valibot";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
+import { topicRefusal } from "../auth.ts";
 import { textReply } from "../replies.ts";
-import {
-  type Call,
-  guarded,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-  topicRefusal,
-  withJson,
-} from "../route.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { check, invalidParameter } from "../schemas/check.ts";
 import { CommitReply } from "../schemas/replies.ts";
 import { AnyCommitBody, CommitBody, CommitOffsetsBody, CommitParts } from "../schemas/requests.ts";

@@ -4,20 +4,13 @@ import * as v from "valibot";
 import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { refuse } from "../../model/errors.ts";
+import { topicRefusal } from "../auth.ts";
 import { groupsOf, listGroups, showGroup } from "../group-page.ts";
 import { largeJsonReply } from "../held-reply.ts";
 import { findTopic, partitionsOf, readGate } from "../lookup.ts";
 import { offsetsSince } from "../record-times.ts";
 import { jsonReply, textReply } from "../replies.ts";
-import {
-  type Call,
-  guarded,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-  topicRefusal,
-  withJson,
-} from "../route.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { QueueReply } from "../schemas/queues.ts";
 import {

@@ -4,15 +4,16 @@ import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { TRANSACTION_PARTS_MAX, type TransactionOutcome } from "../../model/transaction.ts";
-import type { Grant } from "../auth.ts";
+import { type Grant, namespaceRefusal } from "../auth.ts";
 import { type KeyPage, pageOfKeys } from "../key-page.ts";
 import { keysDeletedReply } from "../replies.ts";
-import { failed, namespaceRefusal, type Params, type Route, type RouteDoc } from "../route.ts";
+import { failed, type Params, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { DeleteKeysQuery, NamespacePath } from "../schemas/keys.ts";
 import { DeleteKeysReply } from "../schemas/replies.ts";
 import type { HttpServices } from "../services.ts";
-import { ackOf, timeoutOf, type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 
 const DOC: RouteDoc = {
   method: "DELETE",

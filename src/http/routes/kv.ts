@@ -5,7 +5,7 @@ import { decodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import type { KvWrite } from "../../model/kv.ts";
-import type { Grant } from "../auth.ts";
+import { type Grant, namespaceRefusal } from "../auth.ts";
 import { largeJsonReply } from "../held-reply.ts";
 import { pageOfKeys } from "../key-page.ts";
 import { keyPlaceOf } from "../key-path.ts";
@@ -14,7 +14,6 @@ import { jsonReply, keyDeletedReply, keyPutReply } from "../replies.ts";
 import {
   type Call,
   guarded,
-  namespaceRefusal,
   type Outcome,
   type Params,
   type Route,
@@ -37,7 +36,8 @@ import {
   PutKeyReply,
 } from "../schemas/replies.ts";
 import type { HttpServices } from "../services.ts";
-import { ackOf, timeoutOf, type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 import { eraseRoute } from "./kv-erase.ts";
 import { watchKeys } from "./kv-watch.ts";
 

@@ -3,20 +3,21 @@
 
 import { limits } from "../../config/mod.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { emptyRequest } from "../../model/produce.ts";
+import { type Ack, emptyRequest } from "../../model/produce.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../model/queue.ts";
+import { encodeHeaders } from "../../model/record.ts";
 import { NO_ROCKET_KEY, noSuchPartition, noSuchTopic } from "../../topics/mod.ts";
-import type { Grant } from "../auth.ts";
+import { type Grant, topicRefusal } from "../auth.ts";
 import { newTopicDefaults, noTopic } from "../lookup.ts";
 import { splitLines } from "../ndjson.ts";
-import { ProduceQuery, readProduceQuery } from "../produce-query.ts";
-import { recordHeadersOf } from "../record-headers.ts";
 import { batchReply, singleReply } from "../replies.ts";
-import { failed, type Params, type Route, type RouteDoc, topicRefusal } from "../route.ts";
+import { failed, type Params, type Route, type RouteDoc } from "../route.ts";
+import { checkQuery } from "../schemas/check.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
 import { ProduceQuerySchema, TopicPath } from "../schemas/requests.ts";
 import type { WriteServices } from "../services.ts";
-import { ackOf, timeoutOf, type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 
 /** The headers that are stored with records. Clients can add others that begin with `record-` or `ce-`. */
 const RECORD_HEADERS = Object.entries({
@@ -70,10 +71,10 @@ export const produceRoutes = (services: WriteServices): readonly Route[] => [
 ];
 
 const produceRoute = (services: WriteServices, doc: RouteDoc, isBatch: boolean): Route =>
-  writeRoute(services, doc, new Producer(services, isBatch));
+  writeRoute(services, doc, new ProduceHandler(services, isBatch));
 
 /** Handles the body of a produce request. */
-class Producer implements WriteHandler {
+class ProduceHandler implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName: string;
   readonly #services: WriteServices;
@@ -97,8 +98,8 @@ class Producer implements WriteHandler {
     const { broker, config, waiters } = this.#services;
     const { topic: topicName = "" } = params;
     const query = this.#query;
-    const checked = readProduceQuery(request.url, query);
-    if (!checked.ok) return checked.error;
+    const invalid = readProduceQuery(request.url, query);
+    if (invalid !== undefined) return invalid;
     const timeoutMs = timeoutOf(query.timeoutMs, config);
     const topic = broker.topic(topicName);
     if (topic === undefined) {
@@ -176,4 +177,156 @@ const topicTooSlow = (name: string): Refusal =>
 function delayOf({ delayMs, notBeforeMs }: ProduceQuery): [string, string] | undefined {
   if (delayMs >= 0) return [DELAY_HEADER, `${delayMs}`];
   return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
+}
+
+/** Headers of every HTTP/1.1 request with a body and a token. A request that has no others has none for its records. */
+const USUAL_HEADERS = 3;
+const HEADER_PREFIX = "record-";
+/** The trace that a record belongs to (W3C Trace Context). */
+const TRACE_HEADERS = ["traceparent", "tracestate"];
+
+/**
+ * The headers for the records of a request: `record-*` without the prefix, its trace, and `ce-*` if it is a CloudEvent in binary
+ * mode. Undefined when it has none. @param own A header that the node adds.
+ */
+function recordHeadersOf(
+  headers: Headers,
+  own: [string, string] | undefined,
+): Uint8Array | undefined {
+  let pairs = own && [own];
+  // Walking the headers takes 1.5 microseconds. `count` is an extension of Bun.
+  if ((headers as Headers & { readonly count: number }).count <= USUAL_HEADERS)
+    return pairs && encodeHeaders(pairs);
+  const isCloudEvent = headers.get("ce-id") !== null;
+  headers.forEach((value, name) => {
+    const isNamed = name.startsWith(HEADER_PREFIX) && name.length > HEADER_PREFIX.length;
+    if (!isNamed && !TRACE_HEADERS.includes(name) && !(isCloudEvent && name.startsWith("ce-")))
+      return;
+    pairs ??= [];
+    pairs.push([isNamed ? name.slice(HEADER_PREFIX.length) : name, value]);
+  });
+  return pairs && encodeHeaders(pairs);
+}
+
+/** The query parameters of a produce request. */
+export class ProduceQuery {
+  /** -1: not given. */
+  partition = -1;
+  key: Uint8Array | undefined = undefined;
+  idempotencyKey: Uint8Array | undefined = undefined;
+  /** -1: not given. */
+  expectedOffset = -1;
+  ack: Ack = "configured";
+  /** -1: not given. 0: the write is answered as soon as the leader has synced it. */
+  timeoutMs = -1;
+  hasTiming = false;
+  /** Milliseconds and a time (epoch ms) by which work queues delay the record; -1: not given. */
+  delayMs = -1;
+  notBeforeMs = -1;
+
+  /** Resets all parameters. */
+  reset(): void {
+    this.partition = -1;
+    this.key = undefined;
+    this.idempotencyKey = undefined;
+    this.expectedOffset = -1;
+    this.ack = "configured";
+    this.timeoutMs = -1;
+    this.hasTiming = false;
+    this.delayMs = -1;
+    this.notBeforeMs = -1;
+  }
+}
+
+/**
+ * Fills `query` from `url`, or returns why the URL is refused. The common, plain form is parsed in one pass, without allocating
+ * anything for missing parameters. The schema handles all other forms. A property test checks that both give the same result.
+ */
+export function readProduceQuery(url: string, query: ProduceQuery): Refusal | undefined {
+  query.reset();
+  const start = url.indexOf("?");
+  if (start < 0 || readPlain(url, start + 1, query)) return undefined;
+  return readBySchema(url, query);
+}
+
+function readBySchema(url: string, query: ProduceQuery): Refusal | undefined {
+  query.reset();
+  const checked = checkQuery(ProduceQuerySchema, url);
+  if (!checked.ok) return checked.error;
+  const said = checked.value;
+  query.partition = said.partition ?? -1;
+  query.key = said.key;
+  query.idempotencyKey = said.idempotency_key;
+  query.expectedOffset = said.expected_offset ?? -1;
+  query.ack = said.ack ?? "configured";
+  query.timeoutMs = said.timeout_ms ?? -1;
+  query.hasTiming = said.timing ?? false;
+  query.delayMs = said.delay_ms ?? -1;
+  query.notBeforeMs = said.not_before_ms ?? -1;
+  return undefined;
+}
+
+// Any number of 15 digits is a safe integer. The schema handles longer numbers.
+const PLAIN_DIGITS_MAX = 15;
+
+/** A number of plain digits, or -1. */
+function plainNumber(url: string, from: number, to: number): number {
+  if (from === to || to - from > PLAIN_DIGITS_MAX) return -1;
+  let value = 0;
+  for (let i = from; i < to; i++) {
+    const digit = url.charCodeAt(i) - 48;
+    if (digit < 0 || digit > 9) return -1;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
+// A `timeout_ms` up to this value is always valid. The schema checks larger ones.
+const PLAIN_TIMEOUT_MS_MAX = 100_000;
+
+/** Returns false when the schema must parse the query. */
+function readPlain(url: string, start: number, query: ProduceQuery): boolean {
+  let at = start;
+  while (at < url.length) {
+    let end = url.indexOf("&", at);
+    if (end < 0) end = url.length;
+    const equals = url.indexOf("=", at);
+    if (equals < 0 || equals > end) return false;
+    if (url.startsWith("partition=", at)) {
+      if (query.partition >= 0) return false;
+      query.partition = plainNumber(url, equals + 1, end);
+      if (query.partition < 0) return false;
+    } else if (url.startsWith("timeout_ms=", at)) {
+      if (query.timeoutMs >= 0) return false;
+      query.timeoutMs = plainNumber(url, equals + 1, end);
+      if (query.timeoutMs < 0 || query.timeoutMs > PLAIN_TIMEOUT_MS_MAX) return false;
+    } else if (url.startsWith("idempotency_key=", at)) {
+      if (query.idempotencyKey !== undefined) return false;
+      query.idempotencyKey = plainBytes(url, equals + 1, end);
+      if (query.idempotencyKey === undefined || query.idempotencyKey.length === 0) return false;
+    } else if (url.startsWith("key=", at)) {
+      if (query.key !== undefined) return false;
+      query.key = plainBytes(url, equals + 1, end);
+      if (query.key === undefined || query.key.length === 0) return false;
+    } else {
+      // `ack`, `timing` and `expected_offset` are rare, and an unknown name may be the percent-encoded form of a known one.
+      return false;
+    }
+    at = end + 1;
+  }
+  return true;
+}
+
+const PLAIN_BYTES_MAX = 256;
+
+/** The bytes of a value without escapes; undefined when it has a character that must be decoded. */
+function plainBytes(url: string, from: number, to: number): Uint8Array | undefined {
+  if (to - from > PLAIN_BYTES_MAX) return undefined;
+  const bytes = new Uint8Array(to - from);
+  for (let i = from; i < to; i++) {
+    const code = url.charCodeAt(i);
+    if (code === 37 || code === 43 || code > 126) return undefined;
+    bytes[i - from] = code;
+  }
+  return bytes;
 }

@@ -6,19 +6,12 @@ import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { refuse } from "../../model/errors.ts";
 import type { LeasedMessage, QueueSettings, Settlement } from "../../model/queue.ts";
+import { topicRefusal } from "../auth.ts";
 import { largeJsonReply } from "../held-reply.ts";
 import { LeasedRecords } from "../leased-records.ts";
 import { newTopicDefaults } from "../lookup.ts";
 import { jsonReply } from "../replies.ts";
-import {
-  type Call,
-  guarded,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-  topicRefusal,
-  withJson,
-} from "../route.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   LeaseBody,

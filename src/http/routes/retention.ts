@@ -3,17 +3,10 @@
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { noSuchPartition } from "../../topics/mod.ts";
+import { topicRefusal } from "../auth.ts";
 import { findTopic, newTopicDefaults } from "../lookup.ts";
 import { jsonReply } from "../replies.ts";
-import {
-  type Call,
-  guarded,
-  notWholeNode,
-  type Route,
-  type RouteDoc,
-  topicRefusal,
-  withJson,
-} from "../route.ts";
+import { type Call, guarded, notWholeNode, type Route, type RouteDoc, withJson } from "../route.ts";
 import { DeleteBeforeReply, RetentionReply } from "../schemas/replies.ts";
 import { DeleteBeforeBody, RetentionBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";

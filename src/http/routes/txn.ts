@@ -16,16 +16,17 @@ import {
   type TransactionRecord,
 } from "../../model/transaction.ts";
 import { isLabel } from "../../topics/mod.ts";
-import type { Grant } from "../auth.ts";
+import { type Grant, namespaceRefusal, topicRefusal } from "../auth.ts";
 import { isKey } from "../key-path.ts";
 import { type ReplyMaker, transactionReply } from "../replies.ts";
-import { namespaceRefusal, type Route, type RouteDoc, topicRefusal } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import { checkJson, checkQuery, invalidParameter } from "../schemas/check.ts";
 import { TransactionBody, TransactionQuery } from "../schemas/keys.ts";
 import { decodePathText, isName, NAME_RULE } from "../schemas/parameters.ts";
 import { TransactionReply } from "../schemas/replies.ts";
 import type { HttpServices } from "../services.ts";
-import { ackOf, timeoutOf, type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 
 const DOC: RouteDoc = {
   method: "POST",

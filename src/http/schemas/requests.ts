@@ -62,7 +62,7 @@ export const BackupQuery = v.object({
 });
 
 /**
- * Query of both produce routes. A property test checks that the faster parser in `produce-query.ts` gives the same results.
+ * Query of both produce routes. A property test checks that the faster parser in `routes/produce.ts` gives the same results.
  */
 export const ProduceQuerySchema = v.object({
   partition: partitionInQuery(

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ProduceQuery, readProduceQuery } from "../../../src/http/produce-query.ts";
+import { ProduceQuery, readProduceQuery } from "../../../src/http/routes/produce.ts";
 import { checkQuery } from "../../../src/http/schemas/check.ts";
 import { ProduceQuerySchema } from "../../../src/http/schemas/requests.ts";
 
@@ -60,10 +60,10 @@ test("the fast parser and the schema return the same for every query", () => {
       const url = `http://localhost:1109/broker/topics/a/produce${hasQuery ? `?${query.join("&")}` : ""}`;
       const lean = new ProduceQuery();
 
-      const read = readProduceQuery(url, lean);
+      const refusal = readProduceQuery(url, lean);
       const checked = checkQuery(ProduceQuerySchema, url);
 
-      expect(read.ok).toBe(checked.ok);
+      expect(refusal === undefined).toBe(checked.ok);
       if (!checked.ok) return;
       const said = checked.value;
       expect({ ...lean }).toEqual({

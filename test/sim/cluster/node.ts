@@ -8,7 +8,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { type LiveNode, Node } from "../../../src/node/mod.ts";
 import type { Configuration } from "../../../src/raft/mod.ts";
-import type { TermRuns } from "../../../src/raft/terms.ts";
+import type { TermRuns } from "../../../src/raft/state.ts";
 import type { Clock, Replica, Transport } from "../../../src/replica/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";

@@ -1,7 +1,7 @@
 // A write waits for requests that are about to arrive, but not for requests that do not come.
 
 import { expect, test } from "bun:test";
-import { Gathering } from "../../../src/replica/gathering.ts";
+import { Gathering } from "../../../src/replica/writes.ts";
 import { TestClock } from "../../support/sim/node.ts";
 
 /** Passes of the loop until the write goes; `arriving` come in each. */

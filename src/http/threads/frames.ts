@@ -17,6 +17,8 @@ export const TO_LOG = {
   gone: 4,
   /** Asks for the id of a topic. The bytes are its name. */
   topic: 5,
+  /** Flow control of whole requests: how many bytes of the window the requests since the last such frame take. */
+  window: 6,
 } as const;
 
 /** What the thread of the log sends. */
@@ -35,6 +37,8 @@ export const TO_HTTP = {
   keepOpen: 6,
   /** A topic: its id, the state of the topics for which that holds. The bytes are its name. */
   topic: 7,
+  /** The requests before a `window` frame are read: the number from that frame. */
+  window: 8,
 } as const;
 
 /** The head of a whole request or of its reply. */

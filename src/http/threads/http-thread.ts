@@ -254,6 +254,9 @@ export class HttpThread {
         if (request !== undefined) this.#server?.timeout(request, 0);
         return;
       }
+      case TO_HTTP.window:
+        this.#requests.freeWindow(first);
+        return;
       case TO_HTTP.topic:
         this.#broker.learn(text(from + byteCount), first, second);
         return;

@@ -1,5 +1,7 @@
 // Hands whole requests from an HTTP thread to the thread of the log, which has all routes, and returns its replies. A reply of
 // any length crosses piece by piece, as fast as the client reads it.
+// The thread of the log has only a limited window of unread requests. Further requests wait here, and are dropped when their
+// clients leave. Otherwise clients that time out and retry would queue more work than that thread can ever finish.
 
 import type { Config } from "../../config/mod.ts";
 import type { QueueWriter } from "../../lib/shared-queue.ts";
@@ -22,6 +24,11 @@ interface Open {
   served: (() => void) | undefined;
 }
 
+/** Bytes of requests that the thread of the log may have unread. A single request may be larger. */
+const WINDOW_BYTES = 128 << 10;
+/** What a request counts in the window besides its own bytes, so that at most 64 small requests are unread. */
+const REQUEST_BYTES = 2 << 10;
+
 const NO_BODY: HeldBody = { bytes: new Uint8Array(0), reserved: 0 };
 /** Replies with these statuses cannot have a body. */
 const NO_CONTENT = [204, 304];
@@ -41,6 +48,12 @@ export class OutgoingRequests {
   readonly #out: QueueWriter;
   readonly #send: () => void;
   readonly #open = new Map<number, Open>();
+  /** Requests that wait for space in the window, oldest first. */
+  readonly #queued = new Map<number, { readonly head: Uint8Array; readonly body: HeldBody }>();
+  /** Bytes of the window that are in use. */
+  #unreadBytes = 0;
+  /** Bytes that were sent since the last `window` frame. */
+  #unmarkedBytes = 0;
   #last = 0;
 
   /** @param send Schedules `out.publish()`, so that all frames of a moment are published together. */
@@ -66,30 +79,51 @@ export class OutgoingRequests {
       return afterBody(alarms, request, await this.#ask(request, headers, NO_BODY));
     const held = await readBody(request, admission, alarms, config.bodyBytesMax);
     if (!held.ok) return afterBody(alarms, request, errors.reply(held.error, request));
-    const { bytes, reserved } = held.value;
     const plain = new Headers(headers);
     plain.delete("content-encoding");
-    plain.set("content-length", String(bytes.length));
-    const reply = this.#ask(request, plain, held.value);
-    // From here on the body counts on the thread of the log.
-    admission.release(reserved);
-    return reply;
+    plain.set("content-length", String(held.value.bytes.length));
+    return this.#ask(request, plain, held.value);
   }
 
-  #ask(request: Request, headers: Headers, { bytes }: HeldBody): Promise<Response> {
+  #ask(request: Request, headers: Headers, body: HeldBody): Promise<Response> {
     this.#last += 1;
     const number = this.#last;
+    const { promise, resolve: reply } = Promise.withResolvers<Response>();
+    this.#open.set(number, { request, reply, rest: undefined, served: undefined });
     const head = Buffer.from(JSON.stringify([request.method, targetOf(request.url), [...headers]]));
-    this.#out.begin(TO_LOG.request, head.length + bytes.length);
-    this.#out.numbers[this.#out.at] = number;
-    this.#out.numbers[this.#out.at + 1] = head.length;
-    this.#out.bytes.set(head, this.#out.from);
-    this.#out.bytes.set(bytes, this.#out.from + head.length);
-    this.#send();
-    request.signal.addEventListener("abort", () => this.#leave(number), { once: true });
-    return new Promise((reply) => {
-      this.#open.set(number, { request, reply, rest: undefined, served: undefined });
-    });
+    this.#queued.set(number, { head, body });
+    this.#sendQueued();
+    if (request.signal.aborted) this.#leave(number);
+    else request.signal.addEventListener("abort", () => this.#leave(number), { once: true });
+    return promise;
+  }
+
+  /** The thread of the log has read requests that took `bytes` of the window. */
+  freeWindow(bytes: number): void {
+    this.#unreadBytes -= bytes;
+    this.#sendQueued();
+  }
+
+  #sendQueued(): void {
+    const out = this.#out;
+    for (const [number, { head, body }] of this.#queued) {
+      if (this.#unreadBytes >= WINDOW_BYTES) return;
+      this.#queued.delete(number);
+      const length = head.length + body.bytes.length;
+      out.begin(TO_LOG.request, length);
+      out.numbers[out.at] = number;
+      out.numbers[out.at + 1] = head.length;
+      out.bytes.set(head, out.from);
+      out.bytes.set(body.bytes, out.from + head.length);
+      // From here on the body counts on the thread of the log.
+      this.#services.admission.release(body.reserved);
+      this.#send();
+      this.#unreadBytes += length + REQUEST_BYTES;
+      this.#unmarkedBytes += length + REQUEST_BYTES;
+      if (this.#unmarkedBytes < WINDOW_BYTES / 2) continue;
+      this.#tell(TO_LOG.window, this.#unmarkedBytes);
+      this.#unmarkedBytes = 0;
+    }
   }
 
   /** The request with this number, if it is still open. */
@@ -157,7 +191,10 @@ export class OutgoingRequests {
     if (open === undefined) return;
     this.#open.delete(number);
     open.served?.();
-    this.#tell(TO_LOG.gone, number);
+    const queued = this.#queued.get(number);
+    this.#queued.delete(number);
+    if (queued === undefined) this.#tell(TO_LOG.gone, number);
+    else this.#services.admission.release(queued.body.reserved);
   }
 
   #tell(kind: number, number: number): void {

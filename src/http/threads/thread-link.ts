@@ -169,6 +169,11 @@ export class ThreadLink {
       case TO_LOG.gone:
         this.requests.gone(first);
         return;
+      case TO_LOG.window:
+        this.out.begin(TO_HTTP.window, 0);
+        this.out.numbers[this.out.at] = first;
+        this.send();
+        return;
       case TO_LOG.topic:
         this.#tellTopic(bytes.slice(from, from + byteCount));
         return;

@@ -71,7 +71,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
           if (stories % PROGRESS_STORIES === 0)
             options.progress?.(`${stories} stories, ${replies} replies, ${resident(pid)} MiB`);
           // `+= await` would overwrite what other workers add during the wait.
-          const count = await tell(port, drawer.next(), drawer.random);
+          const count = await tell(port, drawer.next(), drawer.random, replies < stories / 20);
           replies += count;
         }
       }),
@@ -100,8 +100,17 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
   };
 }
 
-/** Sends a story on a new connection, and reads replies for a while or not at all. @returns the number of header blocks. */
-async function tell(port: number, { bytes }: Http2Story, random: Prng): Promise<number> {
+/**
+ * Sends a story on a new connection, and reads replies for a while or not at all.
+ * @param isPatient The client waits ten times as long, because earlier clients left before a slow node had answered.
+ * @returns the number of header blocks.
+ */
+async function tell(
+  port: number,
+  { bytes }: Http2Story,
+  random: Prng,
+  isPatient: boolean,
+): Promise<number> {
   const counter = new FrameCounter();
   const closed = Promise.withResolvers<void>();
   let unsent = bytes;
@@ -125,7 +134,10 @@ async function tell(port: number, { bytes }: Http2Story, random: Prng): Promise<
   const isDeaf = random.chance(0.15);
   if (isDeaf) socket.pause();
   flush(socket);
-  await Promise.race([closed.promise, Bun.sleep(random.below(STORY_MS_MAX))]);
+  await Promise.race([
+    closed.promise,
+    Bun.sleep(random.below(STORY_MS_MAX) * (isPatient ? 10 : 1)),
+  ]);
   if (random.chance(0.5)) socket.end();
   else socket.terminate();
   // A client that does not read may have unsent data, which delays a normal close.

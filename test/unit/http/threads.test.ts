@@ -132,3 +132,26 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
 
   expect(await died.promise).toMatchObject({ reason: "http_thread_failed" });
 });
+
+/** Sends key puts on connections of their own. Each client leaves, and waits until the node has closed the connection. */
+const IMPATIENT_CLIENTS = `
+  for (let i = 0; i < 300; i++) {
+    const socket = require("node:net").connect(Number(process.argv.at(-1)), "127.0.0.1");
+    const head = "POST /kv/n/k" + i + " HTTP/1.1\\r\\nhost: localhost\\r\\nauthorization: Bearer dev\\r\\n";
+    socket.write(head + "content-length: 1\\r\\n\\r\\nx", () => setTimeout(() => socket.end(), 100));
+    socket.resume();
+  }`;
+
+test("requests of clients that leave while the log's thread is busy do not pile up", async () => {
+  await using node = await startHttpNode({ RF_HTTP_THREADS: "1" });
+
+  // This thread owns the log, and is blocked until all clients have left.
+  const clients = [process.execPath, "-e", IMPATIENT_CLIENTS, new URL(node.url).port];
+  expect(Bun.spawnSync(clients).exitCode).toBe(0);
+
+  expect((await post(`${node.url}/kv/n/last`, "x")).status).toBe(200);
+  // These reads exceed the window, too. Their clients wait, so all are answered.
+  const reads = Array.from({ length: 300 }, (_, i) => call(`${node.url}/kv/n/k${i}`));
+  const stored = (await Promise.all(reads)).filter(({ ok }) => ok).length;
+  expect(stored).toBeLessThanOrEqual(64);
+});

@@ -7,6 +7,7 @@ import { type ByteWriter, encodeText } from "../lib/bytes.ts";
 import type { Logger } from "../lib/logger.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { MemoryRelease } from "./memory-release.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
 import { QueryProcess } from "./query-process.ts";
 import type { TableSource } from "./sql-request.ts";
@@ -70,6 +71,8 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
+  /** Waits a second longer than idle processes are kept, so that their buffers are garbage, too. */
+  readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   #watch: ReturnType<typeof setInterval> | undefined;
   #isStopped = false;
   /** Queries since the start. */
@@ -148,6 +151,7 @@ export class QueryProcesses {
   /** Ends all processes. Running queries fail. */
   stop(): void {
     this.#isStopped = true;
+    this.#memory.cancel();
     for (const run of [...this.#waiting, ...this.#running]) this.#interrupt(run, "node_stopping");
     for (const [process, end] of this.#idle) {
       clearTimeout(end);
@@ -279,8 +283,6 @@ export class QueryProcesses {
       const end = setTimeout(() => {
         this.#idle.delete(process);
         process.kill();
-        // The buffers of many reads are garbage now. Without other work, the node would keep them for a long time.
-        if (this.#size === 0) Bun.gc(false);
       }, limits.QUERY_IDLE_MS);
       end.unref();
       this.#idle.set(process, end);
@@ -291,6 +293,7 @@ export class QueryProcesses {
     run.process = process;
     run.startMs = performance.now();
     this.#running.add(run);
+    this.#memory.cancel();
     this.#watch ??= setInterval(() => this.#look(), limits.QUERY_LOOK_MS);
   }
 
@@ -302,6 +305,7 @@ export class QueryProcesses {
     if (this.#running.size === 0) {
       clearInterval(this.#watch);
       this.#watch = undefined;
+      if (!this.#isStopped) this.#memory.schedule();
     }
     if (process.isSlow || process.memoryBytes > limits.QUERY_IDLE_BYTES_MAX) process.kill();
     if (process.hasEnded) this.#startProcess();

@@ -27,16 +27,16 @@ export const textReply = (json: string): Response => new Response(`${json}\n`, J
  */
 const ONE_SEND_BYTES_MAX = 15_360;
 
-/** A reply with a copy of finished JSON bytes, so the caller can reuse their buffer. */
-export function bytesReply(json: Uint8Array): Response {
-  if (json.length <= ONE_SEND_BYTES_MAX) return new Response(json, JSON_HEADERS);
+/** A reply with a copy of finished bytes, so the caller can reuse their buffer. By default they are JSON. */
+export function bytesReply(bytes: Uint8Array, init: ResponseInit = JSON_HEADERS): Response {
+  if (bytes.length <= ONE_SEND_BYTES_MAX) return new Response(bytes, init);
   const body = new ReadableStream<Uint8Array>({
     start: (controller) => {
-      controller.enqueue(json.slice());
+      controller.enqueue(bytes.slice());
       controller.close();
     },
   });
-  return new Response(body, JSON_HEADERS);
+  return new Response(body, init);
 }
 
 /**

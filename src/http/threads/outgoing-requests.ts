@@ -10,6 +10,7 @@ import type { Alarms } from "../alarms.ts";
 import type { Authority } from "../auth.ts";
 import type { ErrorReplies } from "../errors.ts";
 import { afterBody } from "../read-on.ts";
+import { bytesReply } from "../replies.ts";
 import { grantOf } from "../route.ts";
 import { targetOf } from "../target.ts";
 import { type Head, TO_LOG } from "./frames.ts";
@@ -141,10 +142,13 @@ export class OutgoingRequests {
   ): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
+    const init = { status, headers: headers as [string, string][] };
     if (!hasMore) {
       this.#open.delete(number);
-      const body = NO_CONTENT.includes(status) ? null : bytes.slice();
-      open.reply(new Response(body, { status, headers: headers as [string, string][] }));
+      if (NO_CONTENT.includes(status)) open.reply(new Response(null, init));
+      // `bytesReply` may send a stream, which has no length. A HEAD request asks for the length.
+      else if (open.request.method === "HEAD") open.reply(new Response(bytes.slice(), init));
+      else open.reply(bytesReply(bytes.slice(), init));
       return;
     }
     const body = new ReadableStream<Uint8Array>(
@@ -163,7 +167,7 @@ export class OutgoingRequests {
       },
       { highWaterMark: 0 },
     );
-    open.reply(new Response(body, { status, headers: headers as [string, string][] }));
+    open.reply(new Response(body, init));
   }
 
   /** More of a reply. @param bytes May be overwritten after the call. */

@@ -16,13 +16,13 @@ import type { HttpStats } from "./stats.ts";
 import type { Waiters } from "./waiters.ts";
 import type { WriteDeadlines } from "./write-deadlines.ts";
 
-/** What the broker does for produce requests. An HTTP thread passes that on to the thread of the log. */
+/** What the broker does for writes of records and keys. An HTTP thread passes that on to the thread of the log. */
 export type WriteBroker = Pick<
   BrokerApi,
-  "topic" | "produce" | "writeGate" | "readBarrier" | "createTopic"
+  "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic"
 >;
 
-/** The objects that produce routes need. */
+/** The objects that the routes for such writes need. */
 export type WriteServices = Pick<
   HttpServices,
   | "config"

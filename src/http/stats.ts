@@ -91,12 +91,12 @@ export class HttpStats {
   /** Number of waiting long polls. */
   longPolls = 0;
   readonly #trace: LoopTrace;
-  readonly #memoryOf: (path: string) => Float64Array | undefined;
+  readonly #memoryOf: (method: string, path: string) => Float64Array | undefined;
 
   /** @param memoryOf Returns where the counts of a route are stored; undefined: in memory of its own. */
   constructor(
     trace: LoopTrace,
-    memoryOf: (path: string) => Float64Array | undefined = () => undefined,
+    memoryOf: (method: string, path: string) => Float64Array | undefined = () => undefined,
   ) {
     this.#trace = trace;
     this.#memoryOf = memoryOf;
@@ -106,7 +106,8 @@ export class HttpStats {
   route(method: string, path: string): RouteStats {
     const key = `${method} ${path}`;
     const stats =
-      this.#routes.get(key) ?? new RouteStats(method, path, this.#trace, this.#memoryOf(path));
+      this.#routes.get(key) ??
+      new RouteStats(method, path, this.#trace, this.#memoryOf(method, path));
     this.#routes.set(key, stats);
     return stats;
   }

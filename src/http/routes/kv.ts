@@ -35,7 +35,7 @@ import {
   ListKeysReply,
   PutKeyReply,
 } from "../schemas/replies.ts";
-import type { HttpServices } from "../services.ts";
+import type { HttpServices, WriteServices } from "../services.ts";
 import { ackOf, timeoutOf } from "../waiters.ts";
 import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 import { eraseRoute } from "./kv-erase.ts";
@@ -129,10 +129,15 @@ export const kvRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, LIST, (call) => list(services, call)),
   guarded(services, META, (call) => read(services, call)),
   guarded(services, GET, (call) => read(services, call)),
+  ...keyWriteRoutes(services),
+  eraseRoute(services),
+];
+
+/** The routes to put or delete one key. */
+export const keyWriteRoutes = (services: WriteServices): readonly Route[] => [
   writeRoute(services, POST, new KeyWriter(services, true)),
   writeRoute(services, PUT, new KeyWriter(services, true)),
   writeRoute(services, DELETE, new KeyWriter(services, false)),
-  eraseRoute(services),
 ];
 
 const NO_VALUE = new Uint8Array(0);
@@ -141,10 +146,10 @@ const NO_VALUE = new Uint8Array(0);
 class KeyWriter implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName = "Value";
-  readonly #services: HttpServices;
+  readonly #services: WriteServices;
   readonly #isPut: boolean;
 
-  constructor(services: HttpServices, isPut: boolean) {
+  constructor(services: WriteServices, isPut: boolean) {
     this.#services = services;
     this.#isPut = isPut;
     this.bodyBytesMax = services.config.recordBytesMax;

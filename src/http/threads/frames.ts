@@ -1,7 +1,9 @@
 // The frames between an HTTP thread and the thread of the log, and the memory that all of them share.
 
 import { limits } from "../../config/mod.ts";
+import { decodeText, encodeText } from "../../lib/bytes.ts";
 import type { QueueWriter } from "../../lib/shared-queue.ts";
+import type { KvWrite } from "../../model/kv.ts";
 import type { Ack, ProduceRequest } from "../../model/produce.ts";
 import { ROUTE_NUMBERS } from "../stats.ts";
 
@@ -19,6 +21,8 @@ export const TO_LOG = {
   topic: 5,
   /** Flow control of whole requests: how many bytes of the window the requests since the last such frame take. */
   window: 6,
+  /** A put or deletion of a key: `writeKeyWrite`. */
+  key: 7,
 } as const;
 
 /** What the thread of the log sends. */
@@ -113,15 +117,68 @@ export function readProduce(
   request.body = bytes.subarray(from, start + byteCount);
 }
 
+/** Writes a put or deletion of a key as one frame. */
+export function writeKeyWrite(out: QueueWriter, waiter: number, write: KvWrite): void {
+  const parts = [encodeText(write.namespace), write.key, write.idempotencyKey, write.value];
+  out.begin(
+    TO_LOG.key,
+    parts.reduce((sum, part) => sum + (part?.length ?? 0), 0),
+  );
+  const { numbers, at, bytes } = out;
+  numbers[at] = waiter;
+  numbers[at + 1] = write.expectedCas;
+  numbers[at + 2] = write.ttlMs;
+  numbers[at + 3] = Number(write.isRenewal === true);
+  numbers[at + 4] = ACKS.indexOf(write.ack);
+  let { from } = out;
+  for (const [i, part] of parts.entries()) {
+    numbers[at + 5 + i] = lengthOf(part);
+    if (part === undefined) continue;
+    bytes.set(part, from);
+    from += part.length;
+  }
+}
+
+/** Reads such a frame. The bytes are copied, because the broker may keep them until the write is applied. */
+export function readKeyWrite(
+  numbers: Float64Array,
+  at: number,
+  bytes: Uint8Array,
+  start: number,
+): KvWrite {
+  let from = start;
+  const part = (length: number): Uint8Array | undefined => {
+    if (length < 0) return undefined;
+    from += length;
+    return bytes.slice(from - length, from);
+  };
+  return {
+    expectedCas: numbers[at + 1] as number,
+    ttlMs: numbers[at + 2] as number,
+    isRenewal: numbers[at + 3] === 1,
+    ack: ACKS[numbers[at + 4] as number] as Ack,
+    namespace: decodeText(part(numbers[at + 5] as number) as Uint8Array),
+    key: part(numbers[at + 6] as number) as Uint8Array,
+    idempotencyKey: part(numbers[at + 7] as number),
+    value: part(numbers[at + 8] as number),
+  };
+}
+
 /** Thread 0 is that of the log. */
 const THREADS_MAX = limits.HTTP_THREADS_MAX;
 
-/** The paths of the routes that HTTP threads serve themselves. */
-export const OWN_PATHS = ["/broker/topics/:topic/produce", "/broker/topics/:topic/produce-ndjson"];
+/** The routes that HTTP threads serve themselves. */
+const OWN_ROUTES = [
+  "POST /broker/topics/:topic/produce",
+  "POST /broker/topics/:topic/produce-ndjson",
+  "POST /kv/:namespace/*",
+  "PUT /kv/:namespace/*",
+  "DELETE /kv/:namespace/*",
+];
 
 /** Int32 fields; bytes in flight by thread; waiting writes by thread; the counts of the routes by thread. */
 const FIELDS_BYTES = 64;
-const THREAD_NUMBERS = OWN_PATHS.length * ROUTE_NUMBERS;
+const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
 /** Numbers that one thread changes and all others may read at any time. */
 export class SharedNumbers {
@@ -183,8 +240,8 @@ export class SharedNumbers {
   }
 
   /** Where a thread counts the requests of a route; undefined for a route that only the thread of the log serves. */
-  countsOf(thread: number, path: string): Float64Array | undefined {
-    const i = OWN_PATHS.indexOf(path);
+  countsOf(thread: number, method: string, path: string): Float64Array | undefined {
+    const i = OWN_ROUTES.indexOf(`${method} ${path}`);
     if (i < 0) return undefined;
     const from = thread * THREAD_NUMBERS + i * ROUTE_NUMBERS;
     return this.#counts.subarray(from, from + ROUTE_NUMBERS);

@@ -1,4 +1,4 @@
-// One HTTP thread: accepts connections on the port that all HTTP threads share, checks and answers produce requests with the
+// One HTTP thread: accepts connections on the port that all HTTP threads share. It answers writes of records and keys with the
 // routes that a node without HTTP threads uses, and passes all other requests to the thread of the log.
 
 import type { Config, Token } from "../../config/mod.ts";
@@ -21,6 +21,7 @@ import {
   serveOptions,
 } from "../listen.ts";
 import { grantOf, type Route } from "../route.ts";
+import { keyWriteRoutes } from "../routes/kv.ts";
 import { produceRoutes } from "../routes/produce.ts";
 import type { WriteServices } from "../services.ts";
 import { HttpStats } from "../stats.ts";
@@ -30,6 +31,11 @@ import { type Head, SharedNumbers, TO_HTTP, waitersPerThread } from "./frames.ts
 import { OutgoingRequests } from "./outgoing-requests.ts";
 import { RemoteBroker } from "./remote-broker.ts";
 import type { FromHttpThread, ThreadStart } from "./thread-messages.ts";
+
+type Serve = (request: Bun.BunRequest) => Response | Promise<Response>;
+
+/** The URL of a key whose namespace needs no decoding. The app on the thread of the log finds the route of all other URLs. */
+const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
 
 /** A server for HTTP in a thread of its own. */
 export class HttpThread {
@@ -46,10 +52,6 @@ export class HttpThread {
   readonly #requests: OutgoingRequests;
   readonly #out: QueueWriter;
   readonly #in: QueueReader;
-  readonly #routes: Record<
-    string,
-    { POST: (request: Bun.BunRequest) => Response | Promise<Response> }
-  >;
   #isSending = false;
   #nowMs = 0;
   #server: Bun.Server<unknown> | undefined;
@@ -96,18 +98,14 @@ export class HttpThread {
       authority: new Authority(config.tokens),
       errors: this.#errors,
       forwarder: undefined,
-      stats: new HttpStats(new LoopTrace(), (path) => this.#shared.countsOf(thread, path)),
+      stats: new HttpStats(new LoopTrace(), (method, path) =>
+        this.#shared.countsOf(thread, method, path),
+      ),
       waiters: this.#waiters,
       deadlines: new WriteDeadlines(this.#alarms, config.writeTimeoutMs),
     };
     const services = this.#services;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);
-    this.#routes = Object.fromEntries(
-      produceRoutes(services).map((route) => [
-        route.path,
-        { POST: (request) => this.#produce(route, request) },
-      ]),
-    );
   }
 
   /**
@@ -119,7 +117,7 @@ export class HttpThread {
     try {
       const next = Bun.serve({
         ...serveOptions(this.#config, this.#services, place),
-        routes: this.#routes,
+        routes: this.#routes(),
         fetch: this.#pass,
       });
       const former = this.#server;
@@ -179,16 +177,39 @@ export class HttpThread {
 
   readonly #pass = (request: Request): Promise<Response> => this.#requests.pass(request);
 
-  #produce(route: Route, request: Bun.BunRequest): Response | Promise<Response> {
-    const { topic = "" } = request.params as Readonly<Record<string, string>>;
+  /** The handlers of this thread, by path and method. */
+  #routes(): Record<string, Partial<Record<Route["method"], Serve>>> {
+    const routes: Record<string, Partial<Record<Route["method"], Serve>>> = {};
+    const add = ({ method, path }: Route, serve: Serve): void => {
+      routes[path] = { ...routes[path], [method]: serve };
+    };
+    for (const route of produceRoutes(this.#services))
+      add(route, (request) => this.#produce(route, request));
+    for (const route of keyWriteRoutes(this.#services))
+      add(route, (request) => this.#writeKey(route, request));
+    return routes;
+  }
+
+  /** Whether this thread can check a write by itself. */
+  #isOrdinary(request: Request): boolean {
     const { authority } = this.#services;
-    const isOrdinary =
+    return (
       this.#shared.isWritable &&
-      this.#broker.knows(topic) &&
       // Only one thread can count the requests of a token.
       !(authority.hasLimits && grantOf(this.#services, request)?.limiter !== undefined) &&
-      !(this.#config.hasKnownToken && foreignHostRefusal(request) !== undefined);
-    if (isOrdinary)
+      !(this.#config.hasKnownToken && foreignHostRefusal(request) !== undefined)
+    );
+  }
+
+  #writeKey(route: Route, request: Request): Response | Promise<Response> {
+    const namespace = PLAIN_KEY_URL.exec(request.url)?.[1];
+    if (namespace === undefined || !this.#isOrdinary(request)) return this.#requests.pass(request);
+    return withCors(this.#config.corsOrigins, request, route.serve(request, { namespace }));
+  }
+
+  #produce(route: Route, request: Bun.BunRequest): Response | Promise<Response> {
+    const { topic = "" } = request.params as Readonly<Record<string, string>>;
+    if (this.#broker.knows(topic) && this.#isOrdinary(request))
       return withCors(this.#config.corsOrigins, request, route.serve(request, { topic }));
     return this.#requests.pass(request).then((reply) => {
       if (reply.ok && !this.#broker.knows(topic)) this.#broker.ask(topic);

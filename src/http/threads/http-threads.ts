@@ -84,7 +84,7 @@ export class HttpThreads implements ProduceSink {
   /** Adds what the HTTP threads have counted of a route. */
   countsOf(own: RouteCounts): RouteCounts {
     const others = this.#threads.flatMap(
-      ({ number }) => this.#shared.countsOf(number, own.route) ?? [],
+      ({ number }) => this.#shared.countsOf(number, own.method, own.route) ?? [],
     );
     return others.length === 0 ? own : own.plus(others);
   }

@@ -1,4 +1,4 @@
-// What the produce routes need of the broker, on a thread that has none: it hands produce requests to the thread of the log,
+// What write routes need of the broker, on a thread that has none: it hands writes of records and keys to the thread of the log,
 // and knows the ids of topics. The thread of the log decides everything else.
 
 import type { TopicView } from "../../broker/mod.ts";
@@ -6,9 +6,10 @@ import { limits } from "../../config/mod.ts";
 import { fail } from "../../lib/result.ts";
 import type { QueueWriter } from "../../lib/shared-queue.ts";
 import { refuse } from "../../model/errors.ts";
+import type { KvWrite } from "../../model/kv.ts";
 import type { ProduceRequest } from "../../model/produce.ts";
 import type { WriteBroker } from "../services.ts";
-import { type SharedNumbers, TO_LOG, writeProduce } from "./frames.ts";
+import { type SharedNumbers, TO_LOG, writeKeyWrite, writeProduce } from "./frames.ts";
 
 /** A topic, and the state of the topics for which its id is right. */
 interface KnownTopic {
@@ -21,7 +22,7 @@ const PARTITIONS_UNKNOWN = Number.MAX_SAFE_INTEGER;
 
 const TOPIC_CHANGED = refuse("not_ready", "The topic changed while the request arrived");
 
-/** Hands produce requests over. */
+/** Hands writes to the thread of the log. */
 export class RemoteBroker implements WriteBroker {
   readonly #out: QueueWriter;
   readonly #send: () => void;
@@ -67,6 +68,11 @@ export class RemoteBroker implements WriteBroker {
 
   produce(waiter: number, request: ProduceRequest): undefined {
     writeProduce(this.#out, waiter, request);
+    this.#send();
+  }
+
+  writeKey(waiter: number, write: KvWrite): undefined {
+    writeKeyWrite(this.#out, waiter, write);
     this.#send();
   }
 

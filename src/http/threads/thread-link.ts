@@ -1,16 +1,17 @@
-// The connection of the log's thread to one HTTP thread: submits its produce requests to the broker, has its other requests
+// The connection of the log's thread to one HTTP thread: submits its writes to the broker, has its other requests
 // answered by the app, and sends the outcomes back.
 
 import type { Config } from "../../config/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import { QueueReader, QueueWriter, queueMemory, type TakeFrame } from "../../lib/shared-queue.ts";
 import type { Refusal } from "../../model/errors.ts";
+import type { KvWrite } from "../../model/kv.ts";
 import { emptyRequest } from "../../model/produce.ts";
 import type { Listening, Place } from "../listen.ts";
 import { confirmedRefusal, failed, revealsState } from "../route.ts";
 import type { TopicTraffic } from "../stats.ts";
 import { slotOf, WAITER_BITS } from "../waiters.ts";
-import { readProduce, type SharedNumbers, TO_HTTP, TO_LOG } from "./frames.ts";
+import { readKeyWrite, readProduce, type SharedNumbers, TO_HTTP, TO_LOG } from "./frames.ts";
 import { IncomingRequests, type ThreadBackend } from "./incoming-requests.ts";
 import type { FromHttpThread, ToHttpThread } from "./thread-messages.ts";
 
@@ -156,6 +157,9 @@ export class ThreadLink {
       case TO_LOG.produce:
         this.#produce(numbers, at, bytes, from, byteCount);
         return;
+      case TO_LOG.key:
+        this.#writeKey(first, readKeyWrite(numbers, at, bytes, from));
+        return;
       case TO_LOG.request: {
         const bodyFrom = from + (numbers[at + 1] as number);
         const head = Buffer.from(bytes.subarray(from, bodyFrom)).toString();
@@ -205,6 +209,16 @@ export class ThreadLink {
       else this.refuse(waiter, refusal);
     } catch (error) {
       this.refuse(waiter, failed(this.#services, "POST produce", error));
+    }
+  }
+
+  #writeKey(waiter: number, write: KvWrite): void {
+    this.#traffic[slotOf(waiter)] = undefined;
+    try {
+      const refusal = this.#services.broker.writeKey(waiter | (this.number << WAITER_BITS), write);
+      if (refusal !== undefined) this.refuse(waiter, refusal);
+    } catch (error) {
+      this.refuse(waiter, failed(this.#services, "key write", error));
     }
   }
 

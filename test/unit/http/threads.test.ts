@@ -112,6 +112,25 @@ test("metrics contain the requests of all threads", async () => {
   expect(text).toContain("ayder_http_inflight_bytes 0\n");
 });
 
+test("keys that HTTP threads write keep their values, and count by method and for no topic", async () => {
+  await using node = await startHttpNode({ RF_HTTP_THREADS: "1" });
+  for (let i = 0; i < 3; i++) await post(`${node.url}/broker/topics/t/produce`, "x");
+  // Together the values are larger than the shared memory, which is overwritten while they wait.
+  const values = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(60_000, `${i}`));
+  const urlOf = (i: number): string => `${node.url}/kv/n/k${i}`;
+
+  await Promise.all(values.map((value, i) => post(urlOf(i), value)));
+
+  for (const [i, value] of values.entries())
+    expect(await (await call(urlOf(i))).json()).toMatchObject({ value: btoa(value) });
+  await call(urlOf(0), { method: "DELETE" });
+  const text = await (await call(`${node.url}/metrics`)).text();
+  const route = 'route="/kv/:namespace/*",status="200"';
+  expect(text).toContain(`ayder_http_requests_total{method="POST",${route}} 30\n`);
+  expect(text).toContain(`ayder_http_requests_total{method="DELETE",${route}} 1\n`);
+  expect(text).toContain('ayder_topic_records_in_total{topic="t"} 3\n');
+});
+
 test("a thread that ends unexpectedly stops the node with its own error", async () => {
   const loaded = loadConfig({ argv: [], env: { RF_HTTP_THREADS: "1" }, readFile: () => undefined });
   if (!loaded.ok) throw new Error("The configuration is valid");
@@ -133,11 +152,14 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
   expect(await died.promise).toMatchObject({ reason: "http_thread_failed" });
 });
 
-/** Sends key puts on connections of their own. Each client leaves, and waits until the node has closed the connection. */
+/**
+ * Sends key puts on connections of their own. Each client leaves, and waits until the node has closed the connection. The
+ * namespace `n` is percent-encoded, so that an HTTP thread passes the whole request on.
+ */
 const IMPATIENT_CLIENTS = `
   for (let i = 0; i < 300; i++) {
     const socket = require("node:net").connect(Number(process.argv.at(-1)), "127.0.0.1");
-    const head = "POST /kv/n/k" + i + " HTTP/1.1\\r\\nhost: localhost\\r\\nauthorization: Bearer dev\\r\\n";
+    const head = "POST /kv/%6E/k" + i + " HTTP/1.1\\r\\nhost: localhost\\r\\nauthorization: Bearer dev\\r\\n";
     socket.write(head + "content-length: 1\\r\\n\\r\\nx", () => setTimeout(() => socket.end(), 100));
     socket.resume();
   }`;
@@ -149,7 +171,7 @@ test("requests of clients that leave while the log's thread is busy do not pile 
   const clients = [process.execPath, "-e", IMPATIENT_CLIENTS, new URL(node.url).port];
   expect(Bun.spawnSync(clients).exitCode).toBe(0);
 
-  expect((await post(`${node.url}/kv/n/last`, "x")).status).toBe(200);
+  expect((await post(`${node.url}/kv/%6E/last`, "x")).status).toBe(200);
   // These reads exceed the window, too. Their clients wait, so all are answered.
   const reads = Array.from({ length: 300 }, (_, i) => call(`${node.url}/kv/n/k${i}`));
   const stored = (await Promise.all(reads)).filter(({ ok }) => ok).length;

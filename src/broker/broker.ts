@@ -492,7 +492,7 @@ export class Broker {
     const { epoch, voters, learners, members } = this.replica.membership;
     const { raft } = this.replica.consensus;
     return {
-      /** Undefined when no leader is known. */
+      /** Node id of the leader; undefined when none is known. */
       leaderId: this.replica.isRemoved ? undefined : raft.leaderId,
       term: raft.term,
       /** Increases with every change of the membership. */

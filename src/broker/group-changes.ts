@@ -43,7 +43,7 @@ interface CommitRequest {
 export interface ResetRequest {
   readonly topic: string;
   readonly group: string;
-  /** Undefined: all partitions. */
+  /** The partition to change. Undefined: all partitions. */
   readonly partition: number | undefined;
   /** The next offset that the group reads: one for all partitions, or a list with one per partition. */
   readonly to: "earliest" | "latest" | number | readonly number[];

@@ -39,7 +39,7 @@ const NO_DETAIL = new Uint8Array(0);
 export interface KvStep {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** Undefined: the key is deleted. */
+  /** The new value. Undefined: the key is deleted. */
   readonly value: Uint8Array | undefined;
   /** For a put: milliseconds until the key expires; 0: never. */
   readonly ttlMs: number;
@@ -55,7 +55,7 @@ export class KeyValues {
   readonly #pending = new Pending<KeyView>();
   /** Ids of namespaces whose creation is in flight, by name. */
   readonly #namespaces = new Pending<number>();
-  /** Its weight is the number of bytes that all puts in flight add. */
+  /** Puts in flight. Their weight is the number of bytes that all puts in flight add. */
   readonly #bytes = new Pending<undefined>();
   /** Values of `floorOf` that are being raised, by namespace. */
   readonly #floors = new Pending<number>();

@@ -5,7 +5,7 @@ import type { Replica } from "../replica/mod.ts";
 /** What this node knows about one member. */
 export interface MemberHealth {
   readonly isConnected: boolean;
-  /** Whether it has caught up with the log. A node knows this of itself, and the leader knows it of all members. */
+  /** Whether the member has caught up with the log. A node knows this of itself, and the leader knows it of all members. */
   readonly isReady: boolean | undefined;
   /** Entries of the log that it does not have yet; undefined on every node that is not the leader. */
   readonly lagEntries: number | undefined;

@@ -11,7 +11,7 @@ interface GroupLag {
   readonly topic: string;
   readonly group: string;
   readonly partition: number;
-  /** In records. */
+  /** Number of records that the group has not committed yet. */
   readonly lag: number;
 }
 
@@ -197,7 +197,7 @@ export class NodeProbe {
       /** Whether this node has heard from a majority, or from a leader that has one, within the last election timeout. */
       hasFreshQuorum: replica.isLeading || (raft.leaderId !== undefined && replica.isReady),
       nodeId: raft.nodeId,
-      /** Empty when no leader is known, as is its URL. */
+      /** Node id of the leader. It is empty when no leader is known, and so is the leader's URL. */
       leaderId,
       leaderUrl: leaderId === "" ? "" : replica.gate.urlOf(leaderId),
       isReady: replica.isReady,

@@ -18,7 +18,7 @@ type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 interface Oldest {
   /** First offset of the chunk. The other values are valid while this is the partition's start offset. */
   readonly offset: Float64Array;
-  /** When it was appended. */
+  /** When the record was appended. */
   readonly appendedMs: Float64Array;
   /** End of the partition, if this chunk was also its newest one; else -1. */
   readonly endOffset: Float64Array;

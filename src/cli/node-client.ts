@@ -14,7 +14,7 @@ export interface Question {
   /** The trusted CA certificates from `--ca`; undefined: those of the system. */
   readonly ca: string | undefined;
   readonly body?: string | Uint8Array;
-  /** Default: `POST` with a body, `GET` without. */
+  /** The HTTP method. Default: `POST` with a body, `GET` without. */
   readonly method?: string | undefined;
   /** Additional headers besides the token. */
   readonly headers?: Readonly<Record<string, string>>;

@@ -2,7 +2,7 @@
 
 /** An option. Without `value` it is a switch. */
 export interface Option {
-  /** One sentence. */
+  /** What the option does, in one sentence. */
   readonly summary: string;
   /** The placeholder for the value in help texts. */
   readonly value?: string;
@@ -36,7 +36,7 @@ export interface Argument {
 
 /** A command. */
 export interface CommandFacts {
-  /** One sentence. */
+  /** What the command does, in one sentence. */
   readonly summary: string;
   /** More sentences for the help of the command. */
   readonly details?: string;

@@ -18,7 +18,7 @@ import { KNOWN_TOKEN, SECRET_CHARS_MIN, type Token } from "./tokens.ts";
 /** The configuration of a node. Frozen. */
 export interface Config {
   readonly httpHost: string;
-  /** 0 selects a free port. */
+  /** The port for HTTP; 0 selects a free port. */
   readonly httpPort: number;
   readonly dataDir: string;
   readonly tokens: readonly Token[];
@@ -69,7 +69,7 @@ export interface Config {
   readonly stopsWithInput: boolean;
   /** Milliseconds for which the event loop may be blocked; 0 for no limit. */
   readonly stallMsMax: number;
-  /** Undefined: a single node without a cluster. */
+  /** Settings of the cluster. Undefined: a single node without a cluster. */
   readonly cluster: ClusterConfig | undefined;
   /** The path that `--config` names. */
   readonly filePath: string | undefined;

@@ -11,7 +11,7 @@ const RANK: Record<Access, number> = { read: 0, write: 1, full: 2 };
 export class Grant {
   readonly #rank: number;
   readonly #scope: Token["scope"];
-  /** Undefined: no rate limit, so the clock is not read. */
+  /** The token's rate limiter. Undefined: no rate limit, so the clock is not read. */
   readonly limiter: RateLimiter | undefined;
 
   /** @param limiter Undefined: one of its own, if the token has a rate limit. */

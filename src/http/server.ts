@@ -57,7 +57,7 @@ export class HttpServer {
   readonly #errors: ErrorReplies;
   readonly #forwarder: Forwarder | undefined;
   readonly #waiters: Waiters;
-  /** They start when there is enough to do. Undefined: this thread always serves HTTP itself. */
+  /** The HTTP threads, which start when enough writes wait. Undefined: this thread always serves HTTP itself. */
   readonly #threads: HttpThreads | undefined;
   /** Set from the moment when the HTTP threads start. Resolves when they serve all new connections. */
   #takeover: Promise<void> | undefined;

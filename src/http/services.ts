@@ -52,7 +52,7 @@ export interface HttpServices {
   readonly replyMemory: ReplyMemory;
   readonly authority: Authority;
   readonly errors: ErrorReplies;
-  /** Undefined: clients are redirected to the leader. */
+  /** Sends writes to the leader. Undefined: clients are redirected to the leader. */
   readonly forwarder: Forwarder | undefined;
   readonly stats: HttpStats;
   readonly waiters: Waiters;

@@ -16,7 +16,7 @@ export type TailForm = "events" | "lines" | "raw";
 /** What a tail reads, and how it is sent. */
 export interface TailRequest {
   readonly name: string;
-  /** Undefined: all partitions. */
+  /** The partition to follow. Undefined: all partitions. */
   readonly partition: number | undefined;
   readonly form: TailForm;
   readonly isBase64: boolean;
@@ -24,7 +24,7 @@ export interface TailRequest {
 
 /** Where a tail starts. */
 export interface TailStart {
-  /** Undefined: the topic does not exist yet, and will be read from its first record on. */
+  /** The topic to follow. Undefined: it does not exist yet, and will be read from its first record on. */
   readonly topic: TopicView | undefined;
   /** The next offset of each partition that the tail reads. */
   readonly offsets: readonly number[];
@@ -50,7 +50,7 @@ const offsetsText = (offsets: readonly number[]): string =>
 export class TailSource implements StreamSource {
   readonly #services: HttpServices;
   readonly #request: TailRequest;
-  /** Undefined until the topic exists. */
+  /** The topic to follow; undefined until it exists. */
   #topic: TopicView | undefined;
   /** The next offset of each partition that the tail reads. */
   #offsets: number[];

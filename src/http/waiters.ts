@@ -81,7 +81,7 @@ export class Waiters implements ProduceSink {
     readonly admission: Admission;
     readonly alarms: Alarms;
     readonly errors: ErrorReplies;
-    /** Undefined: all writes of the node wait here. */
+    /** Limit of waiting writes on this thread. Undefined: all writes of the node wait here. */
     readonly waitersMax?: number;
   }) {
     this.waitersMax = services.waitersMax ?? limits.WAITERS_MAX;

@@ -18,7 +18,7 @@ export interface WriteCall {
   readonly request: Request;
   readonly params: Params;
   readonly body: Uint8Array;
-  /** Undefined only before admission. */
+  /** The permissions of the token; undefined only before admission. */
   readonly grant: Grant | undefined;
   /** Runs `take` again, for a handler that had to wait for another operation. */
   readonly again: () => void;

@@ -35,7 +35,7 @@ const QUARANTINE_NAME = "quarantine";
 
 /** Only the owner of the files may read the stored data. */
 const FILE_MODE = 0o600;
-/** The same for directories. */
+/** Permissions of new directories: only the owner has access. */
 export const DIRECTORY_MODE = 0o700;
 
 /** Quarantined files with the same name, after which another one is refused: far more than an operator would leave there. */

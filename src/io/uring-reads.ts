@@ -32,7 +32,7 @@ export interface ReadUnderWay extends ReadRequest {
 export class UringReads {
   readonly #slots: (ReadUnderWay | undefined)[];
   readonly #freeSlots: number[];
-  /** Oldest first. */
+  /** Reads that wait for a slot, oldest first. */
   #waiting: ReadRequest[] = [];
   readonly #start: (read: ReadUnderWay) => void;
 

@@ -1,7 +1,7 @@
 // Recognises hosts that mean this machine and no other.
 
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
-/** The same in a `Host` header. Browsers resolve names below `localhost` without a name server. */
+/** A loopback name or address in a `Host` header. Browsers resolve names below `localhost` without a name server. */
 const LOOPBACK_AUTHORITY = /^(([a-z0-9-]+\.)*localhost|127(\.\d+){3}|\[::1\])(:\d*)?$/i;
 
 /** Whether only this machine can reach `host`, a name or an address; IPv6 without brackets. */

@@ -76,7 +76,7 @@ export interface LoadResult {
    * Fixed rate: requests that were due and had no reply two seconds after the end. They are not included in the latencies.
    */
   readonly unanswered: number;
-  /** From the scheduled send time: corrected for coordinated omission. */
+  /** Latency from the scheduled send time: corrected for coordinated omission. */
   readonly latency: LatencySummary;
   /** Fixed rate: from the actual send time. */
   readonly service?: LatencySummary;

@@ -4,9 +4,9 @@ import { LatencyHistogram } from "./latency-histogram.ts";
 
 /** The counters of one run, shared by all connections. Times are milliseconds of `performance.now()`. */
 export class Tally {
-  /** From when a request was due: the latency for a client that sends on schedule. */
+  /** Latency from when a request was due, as seen by a client that sends on schedule. */
   readonly latency = new LatencyHistogram();
-  /** From when a request was sent: the time in the server and the network. Used only at a fixed rate. */
+  /** Latency from when a request was sent: the time in the server and the network. Used only at a fixed rate. */
   readonly service = new LatencyHistogram();
   readonly #statuses = new Float64Array(600);
   readonly #isScheduled: boolean;

@@ -31,7 +31,7 @@ export interface ReplyTimes {
 /** The result of `readReply`. */
 export interface ReplyReading {
   readonly records: number;
-  /** Undefined: repeat the same request. */
+  /** The next request. Undefined: repeat the same request. */
   readonly next?: RequestShape;
 }
 

@@ -88,7 +88,7 @@ export interface DiskFile {
 export interface DiskCompletion {
   /** The token that was given with it. */
   readonly token: number;
-  /** Undefined: it succeeded and is durable. After an error, none, some or all of the bytes may have been written. */
+  /** Why the operation failed; undefined if it is durable. After an error, any part of the bytes may have been written. */
   readonly error: FileError | undefined;
   /** The result of a job. */
   readonly result?: JobResult;

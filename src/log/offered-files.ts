@@ -14,9 +14,9 @@ export interface OfferedSegment extends SealedSegment {
 export interface OfferedFiles {
   readonly index: number;
   readonly term: number;
-  /** In log order, without a gap after the compaction point. */
+  /** The segments in log order, without a gap after the compaction point. */
   readonly segments: readonly OfferedSegment[];
-  /** In log order. */
+  /** The archives, in log order. */
   readonly archives: readonly ArchiveFile[];
   /** The compaction point. The base includes at least all entries up to it. */
   readonly compacted: ChainEnd | null;

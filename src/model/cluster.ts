@@ -6,7 +6,7 @@ export const NODE_PRIORITY_DEFAULT = 100;
 /** One node of a cluster. */
 export interface Member {
   readonly nodeId: string;
-  /** Where its peers reach it: `host:port`, IPv6 in brackets; empty for a node that never had peers. */
+  /** Where peers reach the member: `host:port`, IPv6 in brackets; empty for a node that never had peers. */
   readonly address: string;
   /** Base URL of its HTTP API; empty if it is not known. */
   readonly httpUrl: string;
@@ -17,7 +17,7 @@ export interface Member {
    * has first connected.
    */
   readonly incarnation: string;
-  /** It was a voter and lost its data. The leader makes it a voter again once it has caught up. */
+  /** Whether the member was a voter and lost its data. The leader makes it a voter again once it has caught up. */
   readonly isReturning: boolean;
 }
 
@@ -40,7 +40,7 @@ export interface Membership extends JointFields {
   readonly epoch: number;
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /** Sorted by id. */
+  /** All members, sorted by id. */
   readonly members: readonly Member[];
 }
 

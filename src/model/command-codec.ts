@@ -353,7 +353,7 @@ export class CommandCursor {
     return this.view.getUint32(this.bodyStart + 24, true);
   }
 
-  /** -1: the group has committed none. */
+  /** The group's committed offset; -1 if it has committed none. */
   get committedOffset(): number {
     return getU64(this.view, this.bodyStart + 8);
   }

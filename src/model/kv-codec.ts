@@ -61,7 +61,7 @@ export class KvReader {
   isExpired = false;
   keyStart = 0;
   keyEnd = 0;
-  /** Only for a put. */
+  /** Position of the value. Only a put has one. */
   valueStart = 0;
   valueEnd = 0;
 

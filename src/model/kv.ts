@@ -6,7 +6,7 @@ import type { Ack } from "./produce.ts";
 export interface KvWrite {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** Undefined: delete the key. */
+  /** The new value. Undefined: delete the key. */
   readonly value: Uint8Array | undefined;
   /** The `cas` that the key must have: 0 if it must have no value, -1 for any. */
   readonly expectedCas: number;

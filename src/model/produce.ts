@@ -16,14 +16,14 @@ export interface ProduceRequest {
   partition: number;
   key: Uint8Array | undefined;
   idempotencyKey: Uint8Array | undefined;
-  /** -1: any offset. */
+  /** The offset that the first record must get; -1: any offset. */
   expectedOffset: number;
   ack: Ack;
   /** Encoded by `encodeHeaders`; stored with every record of the request. */
   headers: Uint8Array | undefined;
   /** For one record its value; for several the request body that `ranges` refers to. */
   body: Uint8Array;
-  /** Undefined: one record, the whole body. Else `[start, end, start, end, …]`, one pair per record, in order. */
+  /** Positions of the records in the body, as `[start, end, start, end, …]`. Undefined: the whole body is one record. */
   ranges: Int32Array | undefined;
   /** Number of records: only so many pairs of `ranges` are valid. */
   count: number;

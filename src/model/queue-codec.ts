@@ -30,9 +30,9 @@ export const QUEUE_ADVANCED_BYTES = COMMAND_HEADER_BYTES + 24;
 export const SETTLED = {
   /** A worker acknowledged it. */
   done: 0,
-  /** It was given up. */
+  /** The message was given up. */
   dead: 1,
-  /** Its record was deleted. */
+  /** The message's record was deleted. */
   lost: 2,
 } as const;
 

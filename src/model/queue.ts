@@ -18,9 +18,9 @@ export interface QueueSettings {
 export interface HeldMessage {
   readonly partition: number;
   readonly offset: number;
-  /** How often it was handed out. */
+  /** How often the message was handed out. */
   readonly attempts: number;
-  /** From this time on, a worker can get it. */
+  /** From this time on, a worker can lease the message. */
   readonly readyMs: number;
   /** End of its lease; 0: no worker has it. */
   readonly leasedUntilMs: number;
@@ -66,7 +66,7 @@ export const REASON_CHARS_MAX = 1000;
 export interface LeasedMessage {
   readonly partition: number;
   readonly offset: number;
-  /** How often it was handed out, this time included. */
+  /** How often the message was handed out, this time included. */
   readonly attempt: number;
   /** Identifies the lease; a worker returns it when it settles the message. */
   readonly lease: string;

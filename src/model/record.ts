@@ -100,10 +100,10 @@ export class RecordCursor {
   position = 0;
   /** Milliseconds to add to the chunk's time. */
   timestampDelta = 0;
-  /** -1 when there is no key. */
+  /** Position of the key; -1 when the record has none. */
   keyStart = -1;
   keyEnd = -1;
-  /** -1 when there are no headers. */
+  /** Position of the headers; -1 when the record has none. */
   headersStart = -1;
   headersEnd = -1;
   valueStart = 0;

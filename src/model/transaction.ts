@@ -50,7 +50,7 @@ export interface TransactionAck {
 export interface TransactionKey {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** Undefined: delete the key. */
+  /** The new value. Undefined: delete the key. */
   readonly value: Uint8Array | undefined;
   readonly ttlMs: number;
 }

@@ -42,7 +42,7 @@ export interface LiveNode {
 export interface NodeOptions
   extends Omit<ReplicaOptions, "identity" | "joining" | "cluster" | "tuning"> {
   readonly nodeId: string;
-  /** Undefined: the node is a cluster of its own. */
+  /** Settings of the cluster. Undefined: this is a single node. */
   readonly cluster?: NodeClusterOptions | undefined;
   readonly tuning?: NodeTuning;
   readonly brokerLimits: BrokerOptions[1];

@@ -39,7 +39,7 @@ export interface HandshakeInput {
   readonly me: PeerHello;
   readonly versions: VersionRange;
   readonly nonce: Uint8Array;
-  /** Undefined with TLS. */
+  /** The shared key of the cluster; undefined with TLS. */
   readonly key: ClusterKey | undefined;
   /** The names in the other side's certificate; undefined without TLS. */
   readonly names: readonly string[] | undefined;
@@ -54,7 +54,7 @@ export type HandshakeStep =
       readonly kind: "done";
       readonly bytes: Uint8Array | undefined;
       readonly peer: PeerHello;
-      /** Undefined with TLS. */
+      /** The keys of this connection; undefined with TLS. */
       readonly session: SessionKeys | undefined;
     }
   | {

@@ -23,7 +23,7 @@ const NOTHING = new Uint8Array(0);
 
 /** The message of one priority that is being assembled. */
 interface Assembly {
-  /** Undefined between messages. */
+  /** Buffer of the message that is arriving; undefined between messages. */
   bytes: Uint8Array | undefined;
   filled: number;
   nextMessage: number;

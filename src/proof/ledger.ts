@@ -6,7 +6,7 @@ export interface WriteRequest {
   readonly id: string;
   /** The writer that sent it. Each writer waits for a reply before it sends the next request. */
   readonly writer: number;
-  /** Undefined: the node selects the partition. */
+  /** The partition to write to. Undefined: the node selects one. */
   readonly partition: number | undefined;
   readonly count: number;
   readonly idempotencyKey: string | undefined;

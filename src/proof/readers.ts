@@ -42,7 +42,7 @@ export class Reader {
     this.#task = task;
   }
 
-  /** Whether it has committed an offset. */
+  /** Whether the reader has committed an offset. */
   get hasCommitted(): boolean {
     return this.#committed >= 0;
   }

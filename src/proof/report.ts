@@ -15,9 +15,9 @@ export interface RoundReport {
   readonly duplicates_answered: number;
   /** Acknowledged requests that were sent again with their idempotency key. The reply must have their first offset. */
   readonly repeated_writes: number;
-  /** From the restart of the process until the node was ready. */
+  /** Milliseconds from the restart of the process until the node was ready. */
   readonly ready_ms: number;
-  /** From the kill until the reply to the first write that was sent after it. */
+  /** Milliseconds from the kill until the reply to the first write that was sent after it. */
   readonly next_write_ms: number;
   readonly partitions: readonly {
     readonly partition: number;

@@ -27,7 +27,7 @@ const STEP_MS_MAX = 60_000;
 /** A progress event. */
 export interface ProofStep {
   readonly step: "start" | "write" | "kill" | "restart" | "check" | "compare";
-  /** 0 before the first round. */
+  /** Number of the round; 0 before the first. */
   readonly round: number;
   readonly text: string;
   readonly elapsed_ms: number;

@@ -12,7 +12,7 @@ const LENGTHS_BYTES = 8;
 
 /** What a process asks the node while it runs a request. */
 export type Question =
-  /** For the first request. */
+  /** The process has started, and waits for its first request. */
   | { readonly ask: "start" }
   /** Where the records of these tables are. */
   | { readonly ask: "tables"; readonly names: readonly string[] }
@@ -73,7 +73,7 @@ export class MessageWriter<Head> {
     return message;
   }
 
-  /** Starts over. */
+  /** Discards the message that is being written. */
   discard(): void {
     this.bytes.clear().reserve(LENGTHS_BYTES);
   }

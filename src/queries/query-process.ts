@@ -30,7 +30,7 @@ export class QueryProcess {
   readonly #writer = new MessageWriter<Instruction>();
   /** Whether the process was killed or has ended by itself. */
   hasEnded = false;
-  /** Whether it has a low priority. */
+  /** Whether the process has a low priority. */
   isSlow = false;
 
   /** @param program The command line of this program. */

@@ -89,7 +89,7 @@ export class RaftState {
 
   electionElapsedTicks = 0;
   heartbeatElapsedTicks = 0;
-  /** 0: a new timeout is drawn at the next tick. */
+  /** The election timeout in ticks; 0: a new timeout is drawn at the next tick. */
   electionTimeoutTicks: number;
 
   /** Leader: number of the last heartbeat round that it began. */

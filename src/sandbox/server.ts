@@ -17,7 +17,7 @@ const CONNECTION_IDLE_S = 120;
 /** The options of a sandbox. */
 export interface SandboxOptions {
   readonly host: string;
-  /** 0 selects a free port. */
+  /** The port for HTTP; 0 selects a free port. */
   readonly port: number;
   /** The executable of the nodes, with its first arguments. */
   readonly program: readonly string[];

@@ -27,7 +27,7 @@ export interface JoinSpec {
   readonly size_ms: number;
   /** Whether the right record of a pair must not be older than the left one. */
   readonly left_first: boolean;
-  /** Undefined: no record is too late. */
+  /** Milliseconds by which a record may be late. Undefined: no record is too late. */
   readonly allowed_lateness_ms: number | undefined;
   readonly left_field?: string | undefined;
   readonly right_field?: string | undefined;
@@ -111,7 +111,7 @@ interface Member {
   /** The fields that a row shows. */
   readonly shown: Fields;
   readonly keys: readonly Value[];
-  /** Whether it has all keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
+  /** Whether the record has all keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
   readonly hasKeys: boolean;
   readonly timeMs: number;
   readonly partition: number;

@@ -51,7 +51,7 @@ export function compileOrder<From>(
   });
 }
 
-/** Null is last, in descending order, too. */
+/** Compares two values for sorting. Null is last, in descending order, too. */
 function compareRanked(a: Value, b: Value, isDescending: boolean): number {
   if (a === null || b === null) return Number(a === null) - Number(b === null);
   const order = kindOf(a) - kindOf(b) || compareOfKind(a, b);

@@ -40,10 +40,10 @@ export interface QueryPlan {
   readonly unnest: Unnest | undefined;
   readonly wants: Predicate;
   readonly project: Project;
-  /** Undefined when the rows are in the order of the records. */
+  /** The sort order of the rows; undefined when they are in the order of the records. */
   readonly order: Order | undefined;
   readonly rowsMax: number;
-  /** Undefined when the query does not aggregate. */
+  /** Groups and measures; undefined when the query does not aggregate. */
   readonly aggregation: Aggregation | undefined;
 }
 

@@ -3,13 +3,13 @@
 /** 2024-05-01T10:00:00.123Z, and the variants with a space that databases write: 2024-05-01 10:00:00+00. */
 const ISO =
   /^(?<year>\d{4})-(?<month>\d{2})-(?<day>\d{2})(?:[Tt ](?<hour>\d{2}):(?<minute>\d{2})(?::(?<second>\d{2})(?:[.,](?<fraction>\d{1,9}))?)? ?(?<zone>[Zz]|UTC|GMT|[+-]\d{2}(?::?\d{2})?)?)?$/;
-/** 20240501T100000Z. */
+/** The basic format of ISO 8601, such as 20240501T100000Z. */
 const BASIC =
   /^(?<year>\d{4})(?<month>\d{2})(?<day>\d{2})T(?<hour>\d{2})(?<minute>\d{2})(?:(?<second>\d{2})(?:[.,](?<fraction>\d{1,9}))?)?(?<zone>Z|[+-]\d{2}(?::?\d{2})?)?$/;
 /** Wed, 01 May 2024 10:00:00 +0000, of RFC 2822 and HTTP. */
 const MAIL =
   /^(?:[A-Z][a-z]{2}, ?)?(?<day>\d{1,2}) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) (?<hour>\d{2}):(?<minute>\d{2})(?::(?<second>\d{2}))? (?<zone>GMT|UTC?|Z|[+-]\d{4})$/;
-/** 01/May/2024:10:00:00 +0000, of web servers. */
+/** The time format of web server logs, such as 01/May/2024:10:00:00 +0000. */
 const ACCESS_LOG =
   /^(?<day>\d{2})\/(?<month>[A-Z][a-z]{2})\/(?<year>\d{4}):(?<hour>\d{2}):(?<minute>\d{2}):(?<second>\d{2}) (?<zone>[+-]\d{4})$/;
 

@@ -20,7 +20,7 @@ const BEHIND_ALL = 1 << 16;
 export interface GroupOffset {
   readonly group: string;
   readonly partition: number;
-  /** -1: none, after a reset to the first record. */
+  /** The group's committed offset; -1: none, after a reset to the first record. */
   readonly committedOffset: number;
 }
 

@@ -14,7 +14,7 @@ export interface TopicRequest {
   readonly name: string;
   readonly partitions?: number | undefined;
   readonly mode?: WriteMode | undefined;
-  /** 0: no limit. */
+  /** Milliseconds for which records are kept; 0: no limit. */
   readonly ttlMs?: number | undefined;
   readonly maxBytes?: number | undefined;
   /** Required if `partitions` is not stated. */

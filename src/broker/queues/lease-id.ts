@@ -11,7 +11,7 @@ export const leaseText = ({ partition, offset, attempts, tag }: LeaseId): string
 
 const LEASE = /^(\d{1,3})\.(\d{1,16})\.(\d{1,5})\.([0-9a-f]{1,8})$/;
 
-/** Undefined when the text has another form. */
+/** Parses the id of a lease; undefined when the text has another form. */
 export function parseLease(text: string): LeaseId | undefined {
   const [, partition, offset, attempts, tag] = LEASE.exec(text) ?? [];
   if (tag === undefined) return undefined;

@@ -19,7 +19,7 @@ export class QueueChanges {
   readonly #replica: Replica;
   /** Messages that entries in flight change. New ones are not here: nobody can change them before the entry is applied. */
   readonly #messages = new Pending<true>();
-  /** Its weight is the number of new messages in flight. */
+  /** Changes that add messages. Their weight is the number of new messages in flight. */
   readonly #added = new Pending<true>();
   /** Keys of new messages in flight, for queues that are ordered by key. */
   readonly #keys = new Pending<true>();

@@ -43,7 +43,7 @@ export interface RocketRecords {
   readonly key: Uint8Array | undefined;
   readonly headers: Uint8Array | undefined;
   readonly body: Uint8Array;
-  /** As in `ProduceRequest`. */
+  /** Start and end of each record in the body, as in `ProduceRequest`. */
   readonly ranges: Int32Array | undefined;
   readonly count: number;
 }

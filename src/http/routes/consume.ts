@@ -88,7 +88,7 @@ interface Poll {
 
 /** Positions that were found before. */
 interface Known {
-  /** 0: the topic did not exist. */
+  /** Id of the topic; 0 if it did not exist. */
   readonly topicId: number;
   /** The next offset of each partition that the request reads; negative: the first readable one. */
   readonly offsets: readonly number[];

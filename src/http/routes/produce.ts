@@ -210,11 +210,11 @@ function recordHeadersOf(
 
 /** The query parameters of a produce request. */
 export class ProduceQuery {
-  /** -1: not given. */
+  /** The partition to write to; -1: not given. */
   partition = -1;
   key: Uint8Array | undefined = undefined;
   idempotencyKey: Uint8Array | undefined = undefined;
-  /** -1: not given. */
+  /** The offset that the first record must get; -1: not given. */
   expectedOffset = -1;
   ack: Ack = "configured";
   /** -1: not given. 0: the write is answered as soon as the leader has synced it. */

@@ -213,7 +213,7 @@ function contentOf(value: unknown, base64: string | undefined): Uint8Array | und
   return encodeText(typeof value === "string" ? value : writeJson(value as Json));
 }
 
-/** Null when the base64 is invalid. */
+/** Decodes base64. Returns null when the text is invalid. */
 function fromBase64(text: string | undefined): Uint8Array | undefined | null {
   if (text === undefined) return undefined;
   try {

@@ -9,7 +9,7 @@ const NAME_CHARS_MAX = 64;
 
 /** A member that does not fit. */
 export interface StrayMember {
-  /** Its place, such as `source.topics` or `filter.0.opp`. */
+  /** Path of the unknown member, such as `source.topics` or `filter.0.opp`. */
   readonly name: string;
   /** Continues a sentence that begins with "it". */
   readonly rule: string;

@@ -8,7 +8,7 @@ import type { Listening, Place } from "../listen.ts";
 /** What an HTTP thread gets from the thread of the log when it starts. */
 export interface ThreadStart {
   readonly config: Config;
-  /** From 1 on. */
+  /** Number of the HTTP thread, starting at 1. */
   readonly thread: number;
   readonly threads: number;
   readonly toLog: SharedArrayBuffer;
@@ -26,7 +26,7 @@ export type ToHttpThread =
   | { readonly kind: "endWrites" }
   | { readonly kind: "stop"; readonly isForced: boolean };
 
-/** What it sends. */
+/** Messages from an HTTP thread to the thread of the log. */
 export type FromHttpThread =
   | 0
   | { readonly kind: "listening"; readonly listening: Listening }

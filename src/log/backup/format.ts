@@ -88,7 +88,7 @@ export const partsOf = ({
 
 /** A part that the backup contains itself. */
 export interface OwnPart extends OfferedFile {
-  /** Its position among all parts. */
+  /** Position of this part among all parts of the backup. */
   readonly part: number;
 }
 

@@ -29,7 +29,7 @@ export type FindBackup = (mark: BackupMark) => StoredBackup;
 
 /** Called with the parts of a backup, whether they are in it or in earlier ones. */
 export interface PartsVisitor {
-  /** Called first. */
+  /** Receives the head of the backup, before anything else. */
   head(head: BackupHead): void;
   /**
    * The pieces of one part come in order.

@@ -20,7 +20,7 @@ export interface SealedSegment {
   readonly terms: readonly (readonly [number, number])[];
   /** Bytes after this position are never read. */
   readonly validBytes: number;
-  /** Whether its index and delta files exist. */
+  /** Whether the segment's index and delta files exist. */
   readonly isDerived: boolean;
 }
 
@@ -36,7 +36,7 @@ export const inLogOrder = (segments: readonly SealedSegment[]): SealedSegment[] 
 /** An archive: records that were moved out of reclaimed segments. It contains no other commands. */
 export interface ArchiveFile {
   readonly sequence: number;
-  /** Its records come from entries in this range. Not every entry of the range has records here. */
+  /** The archive's records come from entries in this range. Not every entry of the range has records here. */
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly validBytes: number;
@@ -54,9 +54,9 @@ export interface Manifest {
   readonly format: number;
   /** Sequence numbers from this one on have never been used. */
   readonly nextSequence: number;
-  /** In log order. */
+  /** The sealed segments, in log order. */
   readonly segments: readonly SealedSegment[];
-  /** In log order. Between archives there may be segments that still have enough live records. */
+  /** The archives, in log order. Between them there may be segments that still have enough live records. */
   readonly archives: readonly ArchiveFile[];
   /** The last entry that was reclaimed. The log has every entry after it; of those up to it only records are left. */
   readonly compacted: ChainEnd | null;

@@ -49,7 +49,7 @@ export interface ScanResult {
   /** Highest `synced_index` of a valid frame. */
   readonly syncedIndex: number;
   readonly entries: number;
-  /** Undefined: the valid part is followed by zeros, or reaches the requested end. Else what is wrong at `position`. */
+  /** What is wrong at `position`; undefined if the valid part is followed by zeros, or reaches the requested end. */
   readonly fault: string | undefined;
 }
 

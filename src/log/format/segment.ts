@@ -16,7 +16,7 @@ export interface SegmentHeader {
   readonly sequence: number;
   readonly salt: number;
   readonly fileBytes: number;
-  /** 16 bytes, as 32 hexadecimal digits. */
+  /** Id of the cluster: 16 bytes, as 32 hexadecimal digits. */
   readonly clusterId: string;
 }
 

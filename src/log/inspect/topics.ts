@@ -26,7 +26,7 @@ export interface TopicReport {
 export class TopicTally {
   readonly #topics = new Map<number, Omit<TopicReport, "records" | "written">>();
   readonly #deleted = new Set<number>();
-  /** By partition, as `topicId * PARTITIONS_PER_TOPIC_MAX + partition`. */
+  /** End offsets by partition, as `topicId * PARTITIONS_PER_TOPIC_MAX + partition`. */
   readonly #ends = new Map<number, number>();
   readonly #floors = new Map<number, number>();
   readonly #cursor = new CommandCursor();

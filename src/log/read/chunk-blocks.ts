@@ -91,7 +91,7 @@ export function blocksFor(
 /** The blocks of recently read chunks. */
 export class KnownBlocks {
   readonly #chunksMax: number;
-  /** By segment, entry and partition; the least recently used chunk comes first. */
+  /** Blocks of chunks by segment, entry and partition; the least recently used chunk comes first. */
   readonly #known = new Map<string, ChunkBlocks>();
 
   constructor(chunksMax: number) {

@@ -64,7 +64,7 @@ export const planRepair = (files: Files, randomSalt: () => number): RepairPlan =
 
 class Repair {
   readonly #files: Files;
-  /** The same files. Unreadable bytes are replaced instead of throwing an error. */
+  /** The files of the directory. Unreadable bytes are replaced instead of throwing an error. */
   readonly #readable: ReadableFiles;
   readonly #randomSalt: () => number;
   readonly #meta: Meta;

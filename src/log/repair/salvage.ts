@@ -24,7 +24,7 @@ import { StateFileReader } from "../state/state-file.ts";
 /** Consecutive records of one partition; valid until the next ones are requested. */
 export interface SalvagedRecords {
   readonly topicId: number;
-  /** Undefined if the command that created the topic is lost. */
+  /** Name of the topic; undefined if the command that created it is lost. */
   readonly topic: string | undefined;
   readonly partition: number;
   readonly baseOffset: number;
@@ -40,7 +40,7 @@ export interface SalvagedRecords {
 /** Records that are missing: offsets `[offset, endOffset)` of one partition. */
 export interface MissingRecords {
   readonly topicId: number;
-  /** Undefined if the command that created the topic is lost. */
+  /** Name of the topic; undefined if the command that created it is lost. */
   readonly topic: string | undefined;
   readonly partition: number;
   readonly offset: number;

@@ -12,7 +12,7 @@ const ROCKET = 1;
 export interface OutlinedTopic {
   readonly name: string;
   readonly partitions: number;
-  /** Its records are only in memory. The log reserves their offsets. */
+  /** Whether the topic's records are only in memory. The log reserves their offsets. */
   readonly isRocket: boolean;
 }
 

@@ -21,7 +21,7 @@ function jsonOf(cell: Cell): string {
   return JSON.stringify(cell instanceof Uint8Array ? cell.toBase64() : cell);
 }
 
-/** Null is nothing, and an empty text two quotes. */
+/** Formats a CSV field. Null becomes an empty field, and an empty text becomes two quotes. */
 function csvOf(cell: Cell): string {
   if (cell === null) return "";
   const text = cell instanceof Uint8Array ? cell.toBase64() : String(cell);

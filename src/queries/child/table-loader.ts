@@ -26,7 +26,7 @@ export class TableLoader {
   readonly #image: DatabaseImage;
   readonly #bytesMax: number;
   readonly #cursor = new RecordCursor();
-  /** Undefined: the records are added as they are. */
+  /** Decodes the values of records. Undefined: the records are added as they are. */
   #decoder: RecordDecoder | undefined;
   #sinceMs = 0;
   #records = 0;

@@ -9,7 +9,7 @@ import type { Logger } from "../lib/logger.ts";
  * it.
  */
 const LOOK_COST_FACTOR = 100;
-/** Below this limit the node logs a warning at start. */
+/** The node logs a warning at start if it can accept fewer connections than this. */
 const FEW_CONNECTIONS = 1000;
 /** Milliseconds between two equal log messages. */
 const SAY_INTERVAL_MS = 10_000;

@@ -4,7 +4,7 @@
 /** A write of one record, or of several records that must be stored together. */
 export interface WriteRequest {
   readonly id: string;
-  /** The writer that sent it. Each writer waits for a reply before it sends the next request. */
+  /** The writer that sent the request. Each writer waits for a reply before it sends the next request. */
   readonly writer: number;
   /** The partition to write to. Undefined: the node selects one. */
   readonly partition: number | undefined;

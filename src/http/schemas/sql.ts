@@ -6,7 +6,7 @@ import { DURATION_RULE, durationMs } from "../../lib/duration.ts";
 import { atMostInBody, integerInBody, nameInBody, readTimeout, word } from "./parameters.ts";
 import { DecodeBody } from "./stream-source.ts";
 
-/** Parameters of the URL. */
+/** URL parameters of an SQL request. */
 export const SqlParameters = v.object({
   consistency: word(
     ["local", "linearizable"],

@@ -17,8 +17,8 @@ import {
 import { joinCluster, openIdentity } from "../../../src/log/recovery/identity.ts";
 import { recover } from "../../../src/log/recovery/recovery.ts";
 import { SegmentLog } from "../../../src/log/segment-log.ts";
+import type { SealedEntry } from "../../../src/replica/apply.ts";
 import { Batcher } from "../../../src/replica/batcher.ts";
-import { type SealedEntry } from "../../../src/replica/apply.ts";
 import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
 import { SimCrash, SimDisk } from "../../support/sim/disk.ts";
 

@@ -13,6 +13,8 @@ export interface WireReply {
 
 const CONNECT_MS_MAX = 30_000;
 const CLOSE_MS_MAX = 1000;
+/** Longest time for which received bytes stay unparsed. */
+const JOIN_MS = 50;
 
 type Socket = Awaited<ReturnType<typeof Bun.connect>>;
 
@@ -26,8 +28,9 @@ export class Wire {
   /** Pieces that are not yet appended to `#received`: appending each one would take quadratic time for large replies. */
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
-  /** Number of bytes that must arrive before parsing can succeed. */
+  /** Number of bytes that are expected before parsing can succeed; a guess for a chunked reply. */
   #needed = 0;
+  #joinTimer: ReturnType<typeof setTimeout> | undefined;
   #unsent: Uint8Array[] = [];
   #socket: Socket | undefined;
   #wake = Promise.withResolvers<void>();
@@ -114,7 +117,14 @@ export class Wire {
   #take(bytes: Uint8Array): void {
     this.#pieces.push(bytes.slice());
     this.#pieceBytes += bytes.length;
-    if (this.#received.length + this.#pieceBytes < this.#needed) return;
+    if (this.#received.length + this.#pieceBytes >= this.#needed) this.#join();
+    // A chunked reply has no known length, so it may be complete already.
+    else this.#joinTimer ??= setTimeout(() => this.#join(), JOIN_MS);
+  }
+
+  #join(): void {
+    clearTimeout(this.#joinTimer);
+    this.#joinTimer = undefined;
     this.#received = Buffer.concat([this.#received, ...this.#pieces]);
     this.#pieces = [];
     this.#pieceBytes = 0;
@@ -140,6 +150,7 @@ export class Wire {
   }
 
   #end(): void {
+    if (this.#pieces.length > 0) this.#join();
     this.isClosed = true;
     this.#awake();
   }

@@ -26,6 +26,7 @@ export const textReply = (json: string): Response => new Response(`${json}\n`, J
  * makes one system call for each name, colon and value of a header, unless the body is a stream.
  */
 const ONE_SEND_BYTES_MAX = 15_360;
+const chunked = new WeakSet<Response>();
 
 /** A reply with a copy of finished bytes, so the caller can reuse their buffer. By default they are JSON. */
 export function bytesReply(bytes: Uint8Array, init: ResponseInit = JSON_HEADERS): Response {
@@ -36,8 +37,13 @@ export function bytesReply(bytes: Uint8Array, init: ResponseInit = JSON_HEADERS)
       controller.close();
     },
   });
-  return new Response(body, init);
+  const reply = new Response(body, init);
+  chunked.add(reply);
+  return reply;
 }
+
+/** Whether `bytesReply` has chosen a stream for this reply, which is then sent without `Content-Length`. */
+export const isChunked = (reply: Response): boolean => chunked.has(reply);
 
 /**
  * Builds the reply to a write from its outcome.

@@ -31,7 +31,7 @@ export const TO_HTTP = {
   produced: 1,
   /** A write is refused: waiter. The bytes are the refusal as JSON. */
   refused: 2,
-  /** A reply: number of the request, status, length of the headers, 1 if more will follow. The bytes are the headers as JSON, then the body. */
+  /** A reply: number of the request, status, length of the headers, its `BODY`. The bytes are the headers as JSON, then the body. */
   reply: 3,
   /** More of a reply: number of the request, 1 if more will follow. */
   piece: 4,
@@ -44,6 +44,9 @@ export const TO_HTTP = {
   /** The requests before a `window` frame are read: the number from that frame. */
   window: 8,
 } as const;
+
+/** The body in a reply frame: complete and sent with its length, complete and sent in chunks, or only its beginning. */
+export const BODY = { sized: 0, chunked: 1, begun: 2 } as const;
 
 /** The head of a whole request or of its reply. */
 export type Head = readonly (readonly [string, string])[];

@@ -261,7 +261,7 @@ export class HttpThread {
       case TO_HTTP.reply: {
         const body = bytes.subarray(from + third, from + byteCount);
         const headers = JSON.parse(text(from + third)) as Head;
-        this.#requests.replied(first, second, headers, body, numbers[at + 3] === 1);
+        this.#requests.replied(first, second, headers, body, numbers[at + 3] as number);
         return;
       }
       case TO_HTTP.piece:

@@ -2,10 +2,11 @@
 // there are no HTTP threads.
 
 import type { QueueWriter } from "../../lib/shared-queue.ts";
+import { isChunked } from "../replies.ts";
 import { failed } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { isStreamed } from "../streamed-reply.ts";
-import { TO_HTTP } from "./frames.ts";
+import { BODY, TO_HTTP } from "./frames.ts";
 
 /** What answers requests on the thread of the log. */
 export interface ThreadBackend {
@@ -78,9 +79,15 @@ export class IncomingRequests {
     this.#reply(number, reply, bytes, isLong);
   }
 
-  #reply(number: number, { headers, status }: Response, bytes: Uint8Array, hasMore: boolean): void {
-    const head = Buffer.from(JSON.stringify([...headers]));
-    this.#write(TO_HTTP.reply, [number, status, head.length, Number(hasMore)], head, bytes);
+  #reply(number: number, reply: Response, bytes: Uint8Array, hasMore: boolean): void {
+    const head = Buffer.from(JSON.stringify([...reply.headers]));
+    const complete = isChunked(reply) ? BODY.chunked : BODY.sized;
+    this.#write(
+      TO_HTTP.reply,
+      [number, reply.status, head.length, hasMore ? BODY.begun : complete],
+      head,
+      bytes,
+    );
   }
 
   /** The client is ready for more of a reply. */

@@ -13,7 +13,7 @@ import { afterBody } from "../read-on.ts";
 import { bytesReply } from "../replies.ts";
 import { grantOf } from "../route.ts";
 import { targetOf } from "../target.ts";
-import { type Head, TO_LOG } from "./frames.ts";
+import { BODY, type Head, TO_LOG } from "./frames.ts";
 
 /** A request that has no complete reply yet. */
 interface Open {
@@ -132,23 +132,15 @@ export class OutgoingRequests {
     return this.#open.get(number)?.request;
   }
 
-  /** The reply to a request, or its beginning. @param bytes May be overwritten after the call. */
-  replied(
-    number: number,
-    status: number,
-    headers: Head,
-    bytes: Uint8Array,
-    hasMore: boolean,
-  ): void {
+  /** The reply to a request, or its beginning. @param bytes May be overwritten after the call. @param form A `BODY`. */
+  replied(number: number, status: number, headers: Head, bytes: Uint8Array, form: number): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
     const init = { status, headers: headers as [string, string][] };
-    if (!hasMore) {
+    if (form !== BODY.begun) {
       this.#open.delete(number);
-      if (NO_CONTENT.includes(status)) open.reply(new Response(null, init));
-      // `bytesReply` may send a stream, which has no length. A HEAD request asks for the length.
-      else if (open.request.method === "HEAD") open.reply(new Response(bytes.slice(), init));
-      else open.reply(bytesReply(bytes.slice(), init));
+      if (form === BODY.chunked) open.reply(bytesReply(bytes, init));
+      else open.reply(new Response(NO_CONTENT.includes(status) ? null : bytes.slice(), init));
       return;
     }
     const body = new ReadableStream<Uint8Array>(

@@ -131,6 +131,21 @@ test("keys that HTTP threads write keep their values, and count by method and fo
   expect(text).toContain('ayder_topic_records_in_total{topic="t"} 3\n');
 });
 
+test.each(["0", "1"])(
+  "with %s HTTP threads, a large document has its length and a large page has its records",
+  async (threads) => {
+    await using node = await startHttpNode({ RF_HTTP_THREADS: threads });
+    const value = "x".repeat(30_000);
+    await post(`${node.url}/broker/topics/t/produce?partition=0`, value);
+
+    const document = await call(`${node.url}/openapi.json`);
+    const page = await call(`${node.url}/broker/consume/t/g/0`);
+
+    expect(document.headers.get("content-length")).toBe(`${(await document.bytes()).length}`);
+    expect(await page.json()).toMatchObject({ messages: [{ value }] });
+  },
+);
+
 test("a thread that ends unexpectedly stops the node with its own error", async () => {
   const loaded = loadConfig({ argv: [], env: { RF_HTTP_THREADS: "1" }, readFile: () => undefined });
   if (!loaded.ok) throw new Error("The configuration is valid");

@@ -331,6 +331,7 @@ export class Replica {
 
   #turn(): void {
     this.log.reader.buffers.recycle();
+    this.log.tail.turnBegins();
     if (this.#incarnations.isOldCopy) {
       this.#reincarnate();
       return;

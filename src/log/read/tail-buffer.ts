@@ -1,6 +1,8 @@
 // Memory in which writes are built, and from which recent records are read after they are on disk. A slab contains the same
 // bytes as the segment, so the same code reads both. A slab is reused only when no write in it is pending: reusing it
 // earlier would put other bytes on disk than those that are acknowledged.
+// A slab that was just read is not reused either. The result of a read may pass several promises before the reader gets it,
+// and a write can run between them.
 
 import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
@@ -22,6 +24,8 @@ export interface Slab {
   used: number;
   /** Number of writes in this slab that are being built, are in flight, or are not applied yet. */
   pins: number;
+  /** The first turn in which no result of a read refers to this slab. */
+  freeFromTurn: number;
   readonly extents: Extent[];
 }
 
@@ -32,6 +36,7 @@ export class TailBuffer {
   readonly #bytesMax: number;
   #slabs: Slab[] = [];
   #bytes = 0;
+  #turn = 0;
   /** The result of `find`, kept here so that `find` creates no object. */
   foundSlab: Slab | undefined;
   foundAt = 0;
@@ -49,6 +54,11 @@ export class TailBuffer {
     return this.#bytes;
   }
 
+  /** Counts a turn of the replica, so that slabs which earlier reads have found can be reused. */
+  turnBegins(): void {
+    this.#turn += 1;
+  }
+
   /** The slab that is being filled, if it has room for `bytes` more; otherwise an empty one. */
   slabFor(bytes: number): Slab {
     const newest = this.#slabs.at(-1);
@@ -56,7 +66,14 @@ export class TailBuffer {
     const free = this.#evict(Math.max(bytes, this.#slabBytes));
     if (free !== undefined) return free;
     const memory = this.#disk.allocate(Math.max(bytes, this.#slabBytes));
-    const slab: Slab = { bytes: memory, view: viewOf(memory), used: 0, pins: 0, extents: [] };
+    const slab: Slab = {
+      bytes: memory,
+      view: viewOf(memory),
+      used: 0,
+      pins: 0,
+      freeFromTurn: 0,
+      extents: [],
+    };
     this.#slabs.push(slab);
     this.#bytes += memory.length;
     return slab;
@@ -65,7 +82,9 @@ export class TailBuffer {
   /** Frees the oldest unused slabs while there are too many bytes. Returns one of them, emptied, if it is large enough. */
   #evict(wanted: number): Slab | undefined {
     while (this.#bytes + wanted > this.#bytesMax) {
-      const oldest = this.#slabs.findIndex((slab) => slab.pins === 0);
+      const oldest = this.#slabs.findIndex(
+        (slab) => slab.pins === 0 && slab.freeFromTurn <= this.#turn,
+      );
       if (oldest < 0) return undefined;
       const [slab] = this.#slabs.splice(oldest, 1);
       if (slab === undefined) return undefined;
@@ -104,6 +123,8 @@ export class TailBuffer {
         const extent = slab.extents[j] as Extent;
         const at = extent.start + position - extent.position;
         if (extent.sequence === sequence && at >= extent.start && at < extent.end) {
+          // A tick runs upkeep and then a turn, without running promises between them. So the next turn is too early.
+          slab.freeFromTurn = this.#turn + 2;
           this.foundSlab = slab;
           this.foundAt = at;
           this.foundEnd = extent.end;

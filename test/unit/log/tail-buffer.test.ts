@@ -81,3 +81,25 @@ test("a byte is found by its position in a segment, together with the end of its
   expect(() => buffer.place(slab, 5, 5, 7, 0)).toThrow("within its slab");
   expect(() => buffer.place(slab, 0, SLAB + 1, 7, 0)).toThrow("within its slab");
 });
+
+test("a slab that a read has just found is reused only after the reader has had its result", () => {
+  const buffer = tail(3 * SLAB);
+  let position = 0;
+  const write = () => {
+    const slab = buffer.slabFor(SLAB);
+    slab.used = SLAB;
+    buffer.place(slab, 0, SLAB, 1, position);
+    position += SLAB;
+    return slab;
+  };
+  const [oldest] = [write(), write(), write()];
+
+  expect(buffer.find(1, 0)).toBe(true);
+
+  expect(write() === oldest).toBe(false);
+  buffer.turnBegins();
+  expect(write() === oldest).toBe(false);
+  buffer.turnBegins();
+  expect(write() === oldest).toBe(true);
+  expect(buffer.bytes).toBe(3 * SLAB);
+});

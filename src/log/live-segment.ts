@@ -33,7 +33,7 @@ export interface LiveSegment {
   isDamaged: boolean;
   /** The segment is being repaired: nothing else may replace it meanwhile. */
   isRepairing: boolean;
-  /** Bytes of the segment's delta file, by which merges are planned; 0 if there is none. */
+  /** Size in bytes of the file with this segment's state changes (its delta); 0 if there is none. Used to plan merges. */
   deltaBytes: number;
   index: SegmentIndex;
   /** Pairs of the first index of a term in this segment, and the term. */

@@ -33,7 +33,7 @@ export interface LeaseRequest {
   readonly topic: string;
   readonly group: string;
   readonly limit: number;
-  /** Duration of the lease in milliseconds. Undefined: as the queue's settings say. */
+  /** Duration of the lease in milliseconds. If undefined, the queue's default applies. */
   readonly leaseMs: number | undefined;
   /** Whether the worker waits for a message when there is none. */
   readonly isWaiting: boolean;

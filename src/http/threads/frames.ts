@@ -31,7 +31,10 @@ export const TO_HTTP = {
   produced: 1,
   /** A write is refused: waiter. The bytes are the refusal as JSON. */
   refused: 2,
-  /** A reply: number of the request, status, length of the headers, its `BODY`. The bytes are the headers as JSON, then the body. */
+  /**
+   * An HTTP reply. The frame's numbers are the request number, the status, the length of the headers, and a value of `BODY`.
+   * The frame's bytes are the headers as JSON, then the body.
+   */
   reply: 3,
   /** More of a reply: number of the request, 1 if more will follow. */
   piece: 4,

@@ -56,7 +56,7 @@ export interface Manifest {
   readonly nextSequence: number;
   /** The sealed segments, in log order. */
   readonly segments: readonly SealedSegment[];
-  /** The archives, in log order. Between them there may be segments that still have enough live records. */
+  /** The archives (files with the records that compaction kept), in log order. Uncompacted segments may lie between them. */
   readonly archives: readonly ArchiveFile[];
   /** The last entry that was reclaimed. The log has every entry after it; of those up to it only records are left. */
   readonly compacted: ChainEnd | null;

@@ -14,7 +14,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { NodeFiles } from "../../src/io/mod.ts";
 import { Prng } from "../../src/lib/prng.ts";
+import { readManifest } from "../../src/log/format/manifest.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { expectKept, hashOf, MISSING, run } from "../support/process/backup.ts";
 import { startCluster } from "../support/process/cluster.ts";
@@ -218,6 +220,10 @@ test(
     }
     const file = join(path, "stopped.backup");
     expect((await run("backup", dataDir, file)).text).toContain("holds it");
+    // Damage can be skipped only in a segment that the manifest lists with its index.
+    await waitUntil("the first segment has its index", () =>
+      readManifest(new NodeFiles(dataDir)).segments.some(({ isDerived }) => isDerived),
+    );
     await node.kill("SIGKILL");
 
     const taken = await run("backup", dataDir, file, "--json");

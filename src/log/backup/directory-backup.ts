@@ -1,9 +1,9 @@
-// Makes a backup of the data directory of a stopped node, without changing the directory. The backup ends at the last log entry
-// with a valid checksum. It includes entries that a cluster may not have committed: the directory does not say which those are.
+// Makes a backup of the data directory of a stopped node, without changing the directory. The backup leaves out a torn tail, as
+// recovery does. It includes entries that a cluster may not have committed: the directory does not say which those are.
 
 import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
-import { fileName, parseFileName } from "../format/files.ts";
+import { fileName } from "../format/files.ts";
 import { endOf, missingFiles, readManifest } from "../format/manifest.ts";
 import {
   decodeChecked,
@@ -13,8 +13,15 @@ import {
   readWhole,
   STATE_FILE,
 } from "../format/metadata.ts";
-import { CHAIN_START, decodeSegmentHeader, SEGMENT_DATA_START } from "../format/segment.ts";
-import { scanSegment } from "../format/segment-scan.ts";
+import {
+  CHAIN_START,
+  type ChainEnd,
+  decodeSegmentHeader,
+  SEGMENT_DATA_START,
+  type SegmentHeader,
+} from "../format/segment.ts";
+import { findMarks, scanSegment } from "../format/segment-scan.ts";
+import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { readAround } from "../repair/salvage.ts";
 import {
@@ -92,27 +99,10 @@ function headOf(files: Files): BackupHead {
       open.push({ sequence, salt, firstIndex, bytes: validBytes });
     if (segment.lastIndex > end.index) end = endOf(segment);
   }
-  const known = new Set(manifest.segments.map(({ sequence }) => sequence));
-  const others = files
-    .list()
-    .map(parseFileName)
-    .filter((file) => file?.kind === "log" && !known.has(file.sequence))
-    .map((file) => file?.sequence ?? 0)
-    .filter((sequence) => sequence >= manifest.openFrom)
-    .sort((left, right) => left - right);
-  for (const sequence of others) {
-    const { salt, fileBytes } = headerOf(files, sequence);
-    const scan = { salt, from: SEGMENT_DATA_START, end: fileBytes, chain: end };
-    const { chain, position } = scanSegment(
-      files,
-      fileName(sequence, "log"),
-      scan,
-      () => undefined,
-    );
-    if (chain.index === end.index) continue;
-    open.push({ sequence, salt, firstIndex: end.index + 1, bytes: position });
-    end = chain;
-  }
+  const unsealed = findUnsealed(files, manifest, meta.clusterId).open;
+  const tail = scanTail(files, unsealed, end, state.commitIndex);
+  open.push(...tail.parts);
+  end = tail.end;
   const { archives, base } = manifest;
   return {
     format: meta.format,
@@ -129,6 +119,38 @@ function headOf(files: Files): BackupHead {
     tables: [],
     earlier: [],
   };
+}
+
+/** Reads the unsealed segments up to the first fault. Throws `FatalError` if an entry after the fault was durable. */
+function scanTail(
+  files: Files,
+  segments: readonly SegmentHeader[],
+  sealedEnd: ChainEnd,
+  commitIndex: number,
+): { readonly parts: readonly OpenPart[]; readonly end: ChainEnd } {
+  checkSizes(files, segments);
+  const parts: OpenPart[] = [];
+  let end = sealedEnd;
+  let syncedIndex = commitIndex;
+  let fault: string | undefined;
+  for (const { sequence, salt, fileBytes } of segments) {
+    const name = fileName(sequence, "log");
+    const range = { name, salt, from: SEGMENT_DATA_START, end: fileBytes };
+    if (fault === undefined) {
+      const result = scanSegment(files, name, { ...range, chain: end }, () => undefined);
+      if (result.entries > 0)
+        parts.push({ sequence, salt, firstIndex: end.index + 1, bytes: result.position });
+      end = result.chain;
+      if (result.fault === undefined) continue;
+      fault = `${name} at ${result.position}: ${result.fault}`;
+    }
+    syncedIndex = Math.max(syncedIndex, findMarks(files, range).syncedIndex);
+  }
+  if (end.index < syncedIndex)
+    throw corrupt(
+      `Cannot read ${fault ?? "the log: it ends early"}, after index ${end.index}, but index ${syncedIndex} was durable`,
+    );
+  return { parts, end };
 }
 
 function headerOf(

@@ -96,8 +96,8 @@ export function inspectLog(files: Files): DirectoryReport {
   const meta = checked(META_FILE) as Meta | undefined;
   const manifest = checked(MANIFEST_FILE) as Manifest | undefined;
   const stateBytes = readWhole(files, STATE_FILE);
-  if (stateBytes === undefined || readState(stateBytes) === undefined)
-    problems.push(`${STATE_FILE} is missing or damaged`);
+  const state = stateBytes && readState(stateBytes)?.state;
+  if (state === undefined) problems.push(`${STATE_FILE} is missing or damaged`);
   for (const name of manifest === undefined ? [] : missingFiles(files, manifest))
     problems.push(`${name} is missing, although the manifest lists it`);
   if (manifest !== undefined) problems.push(...damagedTables(files, manifest));
@@ -110,8 +110,9 @@ export function inspectLog(files: Files): DirectoryReport {
   const archives = archivesOf(files, manifest, meta?.clusterId ?? "");
   for (const { name, fault } of archives)
     if (fault !== undefined) problems.push(`${name}: ${fault}`);
-  if (chain.index < syncedIndex)
-    problems.push(`the log ends at index ${chain.index}, but index ${syncedIndex} was durable`);
+  const durableIndex = Math.max(syncedIndex, state?.commitIndex ?? 0);
+  if (chain.index < durableIndex)
+    problems.push(`the log ends at index ${chain.index}, but index ${durableIndex} was durable`);
   return {
     nodeId: meta?.nodeId,
     clusterId: meta?.clusterId,
@@ -153,12 +154,14 @@ function segmentsOf(
       syncedIndex: 0,
     };
     const size = files.size(name) ?? 0;
+    const sealed = manifest?.segments.find((segment) => fileName(segment.sequence, "log") === name);
     if (isReplaced(name, manifest)) {
       // The next start moves it to the quarantine. It may be damaged, which can be why it was replaced.
       segments.push({ ...empty, state: "replaced", fault: undefined });
       continue;
     }
-    if (header === "empty" && isZeroFrom(files, name, 0, size)) {
+    const isBlank = size === 0 || (header === "empty" && isZeroFrom(files, name, 0, size));
+    if (isBlank && sealed === undefined) {
       // Its preparation is in progress or was interrupted. In the second case the next start removes it.
       segments.push({ ...empty, state: "half-prepared", fault: undefined });
       continue;
@@ -168,8 +171,9 @@ function segmentsOf(
       problems.push(`${name}: ${header}`);
       continue;
     }
-    const sealed = manifest?.segments.find((segment) => fileName(segment.sequence, "log") === name);
     const end = sealed?.validBytes ?? size;
+    if (sealed === undefined && size < header.fileBytes)
+      problems.push(`${name} has ${size} bytes, but was created with ${header.fileBytes}`);
     let records = 0;
     const compacted = manifest?.compacted ?? CHAIN_START;
     if (
@@ -305,6 +309,8 @@ const isReplaced = (name: string, manifest: Manifest | undefined): boolean =>
 function inOrder(files: Files, manifest: Manifest | undefined): readonly string[] {
   const names = files.list().filter((name) => parseFileName(name)?.kind === "log");
   const sealed = (manifest?.segments ?? []).map(({ sequence }) => fileName(sequence, "log"));
-  const others = names.filter((name) => !sealed.includes(name));
+  // Files of an unfinished transfer are not part of the log: the next start removes them.
+  const incoming = (manifest?.incoming ?? []).map((sequence) => fileName(sequence, "log"));
+  const others = names.filter((name) => !sealed.includes(name) && !incoming.includes(name));
   return [...sealed.filter((name) => names.includes(name)), ...others.sort()];
 }

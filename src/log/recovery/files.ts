@@ -5,7 +5,7 @@ import type { CommandCursor } from "../../model/command-codec.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { indexArchive } from "../format/archive.ts";
 import { corrupt } from "../format/damage.ts";
-import { fileName, parseFileName } from "../format/files.ts";
+import { fileName } from "../format/files.ts";
 import type { ArchiveFile, Manifest, SealedSegment } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
@@ -16,7 +16,6 @@ import {
   SEGMENT_DATA_START,
   type SegmentHeader,
 } from "../format/segment.ts";
-import { isZeroFrom } from "../format/segment-scan.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
 import { runJob } from "../run-job.ts";
 import { StateFileReader, verifyBase } from "../state/state-file.ts";
@@ -126,40 +125,6 @@ export function recoverArchive(
     if (error instanceof FileError && error.kind === "damaged") throw corrupt(error.message);
     throw error;
   }
-}
-
-/** Headers of the segments that the manifest does not list: the active one, full ones that have no index yet, and the spare. */
-export function openUnsealed(
-  files: Files,
-  manifest: Manifest,
-  meta: Meta,
-  unneeded: string[],
-): SegmentHeader[] {
-  const known = new Set(manifest.segments.map((segment) => segment.sequence));
-  const headers: SegmentHeader[] = [];
-  for (const name of files.list().sort()) {
-    const parsed = parseFileName(name);
-    if (parsed?.kind !== "log" || known.has(parsed.sequence)) continue;
-    if (parsed.sequence < manifest.openFrom) {
-      // Another file has taken its place. It may be damaged, which can be why.
-      files.quarantine(name);
-      continue;
-    }
-    const head = new Uint8Array(SEGMENT_DATA_START);
-    const bytes = head.subarray(0, files.read(name, 0, head));
-    const header = decodeSegmentHeader(bytes);
-    if (typeof header === "string") {
-      if (!isZeroFrom(files, name, 0, files.size(name) ?? 0))
-        throw corrupt(`Cannot read ${name}: ${header}`);
-      // Its preparation was interrupted before the header was written, so it never contained anything.
-      unneeded.push(name);
-    } else if (header.clusterId !== meta.clusterId || header.sequence !== parsed.sequence) {
-      files.quarantine(name);
-    } else {
-      headers.push(header);
-    }
-  }
-  return headers;
 }
 
 /** Whether all items of a delta have valid checksums. */

@@ -35,6 +35,7 @@ import {
   type SegmentHeader,
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
+import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import {
   chainBefore,
   freshSegment,
@@ -50,7 +51,6 @@ import {
   isWhole,
   markRange,
   openSealed,
-  openUnsealed,
   prepareSegment,
   type Report,
   recoverArchive,
@@ -175,8 +175,15 @@ class Recovery {
     this.#loadBase();
     this.#removeIncoming();
     const missing = missingFiles(this.#files, this.#manifest);
-    const open = openUnsealed(this.#files, this.#manifest, this.#meta, this.#unneeded);
-    this.#findCommitted(open);
+    const { open, empty, foreign } = findUnsealed(
+      this.#files,
+      this.#manifest,
+      this.#meta.clusterId,
+    );
+    for (const name of foreign) this.#files.quarantine(name);
+    this.#unneeded.push(...empty);
+    if (this.#decidesAlone) checkSizes(this.#files, open);
+    else this.#findCommitted(open);
     this.#recoverSealed();
     const tail = this.#scanTail(open);
     const isDamaged = this.#chain.index < tail.syncedIndex || missing.length > 0;
@@ -226,21 +233,10 @@ class Recovery {
   /** Finds out up to which entry the log was committed. @param open Headers of the segments that the manifest does not list. */
   #findCommitted(open: readonly SegmentHeader[]): void {
     const files = this.#files;
-    if (!this.#decidesAlone) {
-      // A segment gets an index and a delta only after its entries are applied, so these are committed.
-      const derived = this.#manifest.segments.findLast(({ isDerived }) => isDerived);
-      const marks = open.map((header) => findMarks(files, markRange(files, header)).commitIndex);
-      this.#commitIndex = Math.max(this.#hardState.commitIndex, derived?.lastIndex ?? 0, ...marks);
-      return;
-    }
-    // A segment has its full size before its first entry is written. A shorter one is an incomplete copy.
-    const cut = open.find(
-      ({ sequence, fileBytes }) => (files.size(fileName(sequence, "log")) ?? 0) < fileBytes,
-    );
-    if (cut !== undefined)
-      throw corrupt(
-        `Cannot find all of ${fileName(cut.sequence, "log")}: it was created with ${cut.fileBytes} bytes`,
-      );
+    // A segment gets an index and a delta only after its entries are applied, so these are committed.
+    const derived = this.#manifest.segments.findLast(({ isDerived }) => isDerived);
+    const marks = open.map((header) => findMarks(files, markRange(files, header)).commitIndex);
+    this.#commitIndex = Math.max(this.#hardState.commitIndex, derived?.lastIndex ?? 0, ...marks);
   }
 
   /** Returns a visitor that indexes the entries of a segment, and applies those that are committed and not in the state yet. */

@@ -164,10 +164,11 @@ describe("files", () => {
   });
 
   // The linter does not count comments and parameters.
-  test("no function has more than 100 lines, and no constructor more than 60", async () => {
+  test("no file has more than 600 lines, no function more than 100, and no constructor more than 60", async () => {
     const long: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
       const source = ts.createSourceFile(file, await textOf(`src/${file}`), ts.ScriptTarget.Latest);
+      if (source.text.trimEnd().split("\n").length > 600) long.push(file);
       const visit = (node: ts.Node): void => {
         const lines = ts.isFunctionLike(node) ? node.getText(source).split("\n") : [];
         if (lines.length > (ts.isConstructorDeclaration(node) ? 60 : 100))
@@ -177,6 +178,29 @@ describe("files", () => {
       visit(source);
     }
     expect(long).toEqual([]);
+  });
+
+  test("no other class or type repeats the members of the broker or of the probe", async () => {
+    const types = new Map<string, Set<string>>();
+    for (const file of await filesOf("{src,test,bench}/**/*.ts")) {
+      const source = ts.createSourceFile(file, await textOf(file), ts.ScriptTarget.Latest);
+      const visit = (node: ts.Node): void => {
+        if (ts.isClassLike(node) || ts.isInterfaceDeclaration(node) || ts.isTypeLiteralNode(node)) {
+          const names = node.members.map(({ name }) => name?.getText(source) ?? "#");
+          const name = ts.getNameOfDeclaration(node)?.getText(source) ?? node.pos;
+          types.set(`${file}: ${name}`, new Set(names.filter((each) => !each.startsWith("#"))));
+        }
+        node.forEachChild(visit);
+      };
+      visit(source);
+    }
+    for (const original of ["src/broker/broker.ts: Broker", "src/broker/probe.ts: NodeProbe"]) {
+      const members = types.get(original)!;
+      const copies = [...types].filter(
+        ([, names]) => names.intersection(members).size > members.size / 2,
+      );
+      expect(copies.map(([name]) => name)).toEqual([original]);
+    }
   });
 
   test("no file is named by a number or by nothing", () => {

@@ -1,6 +1,7 @@
 // Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
 // that every refusal is based on committed data and every command states its outcome.
 
+import { DamagedRecords } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { bytesBetween } from "../log/mod.ts";
 import {
@@ -64,7 +65,7 @@ export class Controls {
     return new Promise((resolve) => {
       this.#queue.push(() => {
         const replica = this.#replica;
-        const gate = replica.writeGate();
+        const gate = replica.gate.refusal;
         if (gate !== undefined) return this.#finish(() => resolve(fail(gate)));
         const lost = (refusal: Refusal): void => this.#finish(() => resolve(fail(refusal)));
         const evaluated = evaluate();
@@ -130,7 +131,7 @@ export class Controls {
           topicId,
           partitions,
           mode: modeNumber(mode),
-          createdMs: this.#replica.now(),
+          createdMs: this.#replica.time.now(),
           name,
         },
       ];
@@ -224,7 +225,7 @@ export class Controls {
   ): Promise<Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>> {
     const { state, log } = this.#replica;
     const { partition, beforeOffset } = request;
-    const gate = this.#replica.writeGate();
+    const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
     const topic = state.byName(request.topic);
     const nextOffset = topic?.nextOffset[partition];
@@ -241,12 +242,16 @@ export class Controls {
     const startOffset = Math.min(beforeOffset, nextOffset);
     const floor = topic.startOffset[partition] ?? 0;
     const below = topic.bytesBelow[partition] ?? 0;
-    return bytesBetween(log, topic.id, partition, floor, startOffset).then((bytes) =>
-      bytes === undefined
-        ? // The start offset has risen meanwhile, and the records below it are gone.
-          this.#deleteBefore(request, isSettled)
-        : this.#raise(topic, partition, startOffset, below + bytes),
-    );
+    return bytesBetween(log, topic.id, partition, floor, startOffset).then((bytes) => {
+      if (bytes !== undefined) return this.#raise(topic, partition, startOffset, below + bytes);
+      // Records can disappear during the count only by a deletion. Any other gap is permanent, and a retry would never end.
+      if (state.byId(topic.id) === undefined || topic.startOffset[partition] !== floor)
+        return this.#deleteBefore(request, isSettled);
+      throw new DamagedRecords(
+        `Cannot find all records of ${topic.name}, partition ${partition}, from offset ${floor} to ${startOffset}`,
+        false,
+      );
+    });
   }
 
   #raise(

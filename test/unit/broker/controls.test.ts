@@ -461,3 +461,17 @@ describe("the limit", () => {
     expect(node.replica.state.topicCount).toBe(3);
   });
 });
+
+test("delete-before fails if records above the start offset are in no file", () => {
+  const node = SimNode.ready(simDisk());
+  node.produce(node.topic("t"), "lost");
+  let searches = 0;
+  node.replica.log.segments.of = () => {
+    if (++searches > 100) throw new Error("The search is repeated without end");
+    return [];
+  };
+
+  const answer = node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 });
+
+  expect(() => node.wait(answer)).toThrow("Cannot find all records of t");
+});

@@ -160,7 +160,7 @@ export class Broker {
    * `redirect_to_leader` (with the field `leader_url`), `not_leader`, `no_quorum` or `not_ready`.
    */
   writeGate(): Refusal | undefined {
-    return this.replica.writeGate();
+    return this.replica.gate.refusal;
   }
 
   /**
@@ -168,7 +168,7 @@ export class Broker {
    * even while it accepts no writes; otherwise the same refusals as `writeGate`.
    */
   leaderGate(): Refusal | undefined {
-    return this.replica.isLeading ? undefined : this.replica.writeGate();
+    return this.replica.isLeading ? undefined : this.replica.gate.refusal;
   }
 
   topic(name: string): TopicView | undefined {
@@ -286,7 +286,7 @@ export class Broker {
 
   /** Milliseconds until a key expires, by the log's time, and at least 1; 0 when it never expires. */
   timeLeft(deadlineMs: number): number {
-    return deadlineMs === 0 ? 0 : Math.max(1, deadlineMs - this.replica.now());
+    return deadlineMs === 0 ? 0 : Math.max(1, deadlineMs - this.replica.time.now());
   }
 
   /** Changes of a namespace's keys, from a log entry on. See `KeyChanges`. */
@@ -303,7 +303,7 @@ export class Broker {
     const cancel = readers.add(key, isThere ? -1 : from, wake);
     if (isThere) {
       readers.grant(key, 0);
-      this.replica.wantTurn();
+      this.replica.consensus.wantTurn();
     }
     return cancel;
   }
@@ -362,7 +362,7 @@ export class Broker {
     readonly maxAgeMs: number;
     readonly maxBytes: number;
   }): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
-    const gate = this.replica.writeGate();
+    const gate = this.replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
     return this.retentionPass
       .run(() => ({ ttlMs: request.maxAgeMs, maxBytes: request.maxBytes }))
@@ -414,7 +414,7 @@ export class Broker {
 
   /** The log's time, which records are stamped with. */
   now(): number {
-    return this.replica.now();
+    return this.replica.time.now();
   }
 
   /**
@@ -431,7 +431,7 @@ export class Broker {
     );
     if (isThere) {
       this.replica.readers.grant(partitionKey(topicId, partition), 0);
-      this.replica.wantTurn();
+      this.replica.consensus.wantTurn();
     }
     return cancel;
   }
@@ -448,7 +448,7 @@ export class Broker {
     const cancel = replica.readers.add(key, 0, wake);
     if (replica.state.byName(name) !== undefined) {
       replica.readers.grant(key, Number.MAX_SAFE_INTEGER);
-      replica.wantTurn();
+      replica.consensus.wantTurn();
     }
     return cancel;
   }
@@ -548,6 +548,6 @@ export class Broker {
       this.replica.readers.grant(partitionKey(topicId, partition), Number.MAX_SAFE_INTEGER);
     }
     this.replica.readers.grant(topicRecordsKey(topicId), 1);
-    this.replica.wantTurn();
+    this.replica.consensus.wantTurn();
   }
 }

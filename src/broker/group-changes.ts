@@ -123,7 +123,7 @@ export class GroupChanges {
       settled(replica, () => this.#commit(request, { topicId: topic?.id }));
     const answer = (result: Result<readonly Committed[], Refusal>): Answer<readonly Committed[]> =>
       before === undefined ? again() : Promise.resolve(result);
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
     if (topic === undefined || topic.isBeingDeleted) return answer(succeed(nothing));
     const invalid = invalidOf(topic, request) ?? this.#refusalOfQueue(topic, request.group);
@@ -187,16 +187,17 @@ export class GroupChanges {
     const tooMany = this.#groupCommits.refusal(topic.id, group, partitions);
     if (tooMany !== undefined) return settled(replica, () => refused(tooMany));
     if (replica.callbacks.size >= this.#waitingMax) return refused(TOO_MANY);
-    replica.batcher.open(places.length * GroupCommits.bytesOf(group), replica.now);
+    replica.batcher.open(places.length * GroupCommits.bytesOf(group));
     for (const { partition, offset } of places)
       this.#groupCommits[how](topic.id, partition, group, offset);
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
     return this.#applied(answer);
   }
 
   /** Answers when the open entry is applied. */
   #applied<T>(answer: Result<T, Refusal>): Answer<T> {
-    const { callbacks, openIndex } = this.#replica;
+    const { callbacks } = this.#replica;
+    const { openIndex } = this.#replica.writes;
     return new Promise((resolve) =>
       callbacks.add(
         openIndex,
@@ -211,14 +212,14 @@ export class GroupChanges {
    * range becomes its nearest end.
    */
   reset(request: ResetRequest): Answer<readonly Moved[]> {
-    const gate = this.#replica.writeGate();
+    const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
     return settled(this.#replica, () => this.#reset(request));
   }
 
   #reset(request: ResetRequest): Answer<readonly Moved[]> {
     const replica = this.#replica;
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
     if (replica.state.featureLevel < FEATURE.groupReset) return refused(upgradePending("reset"));
     const topic = replica.state.byName(request.topic);
@@ -262,7 +263,7 @@ export class GroupChanges {
   /** @param isSettled Whether everything that was committed before the request came is applied here. */
   #delete(request: Parameters<GroupChanges["delete"]>[0], isSettled: boolean): Answer<undefined> {
     const replica = this.#replica;
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
     if (replica.state.featureLevel < FEATURE.groupDeletion)
       return refused(upgradePending("delete"));

@@ -107,7 +107,7 @@ export class GroupCommits {
     offset: number,
     next: number,
   ): void {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const name = nameOf(topicId, partition, group);
     const weight = this.#present(name, topicId, partition, group) === ABSENT ? 1 : 0;
     const hour = hourOf(batcher.timestampMs);
@@ -118,10 +118,10 @@ export class GroupCommits {
   /** Deletes a group's committed offset in one partition. */
   delete(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
-    replica.batcher.open(GroupCommits.bytesOf(group), replica.now);
+    replica.batcher.open(GroupCommits.bytesOf(group));
     replica.batcher.addCommand((writer) => putGroupDeleted(writer, topicId, partition, group));
-    this.#pending.set(nameOf(topicId, partition, group), ABSENT, replica.openIndex);
-    replica.wantSubmit();
+    this.#pending.set(nameOf(topicId, partition, group), ABSENT, replica.writes.openIndex);
+    replica.writes.wantSubmit();
   }
 
   /** Writes a group's committed offset into the log again, so that the group does not count as idle. */
@@ -129,9 +129,9 @@ export class GroupCommits {
     const replica = this.#replica;
     const offset = this.committed(topicId, partition, group);
     if (offset === NONE) return;
-    replica.batcher.open(GroupCommits.bytesOf(group), replica.now);
+    replica.batcher.open(GroupCommits.bytesOf(group));
     this.add(topicId, partition, group, offset);
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
   }
 
   /** This node is no longer the leader: drops commits in flight. */

@@ -47,7 +47,7 @@ export class GroupRounds {
     this.#replica = replica;
     this.#tuning = tuning;
     this.#groupCommits = groupCommits;
-    this.#hour = hourOf(replica.now());
+    this.#hour = hourOf(replica.time.now());
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
 
@@ -61,7 +61,7 @@ export class GroupRounds {
     const renewedAfter = Math.max(1, Math.floor(this.#idleHoursMax / 8));
     if (last > 0 && hoursBetween(last, this.#hour) < renewedAfter) return;
     if (this.#groupCommits.isUnderWay(topicId, partition, group)) return;
-    if (replica.writeGate() !== undefined || replica.log.isFull) return;
+    if (replica.gate.refusal !== undefined || replica.log.isFull) return;
     this.#groupCommits.renew(topicId, partition, group);
   }
 
@@ -70,7 +70,7 @@ export class GroupRounds {
     const replica = this.#replica;
     const { groupRoundMs, groupsPerLookMax } = this.#tuning;
     const { state } = replica;
-    this.#hour = hourOf(replica.now());
+    this.#hour = hourOf(replica.time.now());
     state.groups.sweep(groupsPerLookMax);
     if (this.#topicIds.length === 0) {
       const nowMs = replica.clock.monotonicMs();
@@ -100,7 +100,7 @@ export class GroupRounds {
       this.#idleHoursMax > 0 &&
       state.featureLevel >= FEATURE.groupDeletion &&
       this.#replica.isLeading &&
-      this.#replica.writeGate() === undefined;
+      this.#replica.gate.refusal === undefined;
     const idle: { readonly name: Uint8Array; readonly partitions: number[] }[] = [];
     let looked = 0;
     let name: Uint8Array | undefined;

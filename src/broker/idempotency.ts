@@ -100,7 +100,7 @@ export class Idempotency {
 
   /** Puts the key and the outcome that it stands for into the open entry. `find` must have found nothing for it. */
   remember(scope: number, key: Uint8Array, done: Done): void {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const outcome: Remembered = this.#outcome;
     outcome.topicId = scope;
     outcome.partition = done.partition;

@@ -31,17 +31,17 @@ export class KeyShares {
     const { keys, idempotencyKeysMax, idempotencyTtlMs } = replica.state;
     const soon = keys.size - idempotencyKeysMax + idempotencyKeysMax / tuning.leavingKeysShare;
     if (soon < 1 || !replica.isLeading || replica.log.isFull) return;
-    if (replica.writeGate() !== undefined) return;
+    if (replica.gate.refusal !== undefined) return;
     const share = idempotencyKeysMax / keys.scopeCount / 2;
-    const expiredMs = replica.now() - idempotencyTtlMs;
+    const expiredMs = replica.time.now() - idempotencyTtlMs;
     const outcome = this.#outcome;
     for (let left = tuning.leavingKeysPerLookMax; left > 0; left--) {
       const key = keys.pass(this.#cursor, soon, outcome);
       if (key === undefined) return;
       if (outcome.timestampMs <= expiredMs || keys.sizeOf(outcome.topicId) >= share) continue;
-      replica.batcher.open(rememberedBytes(key) + outcome.detail.length, replica.now);
+      replica.batcher.open(rememberedBytes(key) + outcome.detail.length);
       replica.batcher.addCommand((writer) => putRemembered(writer, outcome, key));
-      replica.wantSubmit();
+      replica.writes.wantSubmit();
       this.renewed += 1;
       left -= tuning.looksPerRenewal - 1;
     }

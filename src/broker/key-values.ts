@@ -71,7 +71,7 @@ export class KeyValues {
   /** Accepts a write of a key, or returns at once why not. */
   write(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return gate;
     this.trim();
     if (request.isRenewal === true) return this.#renew(waiter, request);
@@ -103,7 +103,7 @@ export class KeyValues {
     const bytes = this.bytesOf(request) + rememberedBytes(idempotencyKey);
     const tooLarge = this.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
-    replica.batcher.open(bytes, replica.now);
+    replica.batcher.open(bytes);
     const cas = isChange ? this.add(request, isExpired) : 0;
     const count = isChange ? 1 : 0;
     if (idempotencyKey !== undefined) {
@@ -112,8 +112,8 @@ export class KeyValues {
       this.#keys.remember(scope, idempotencyKey, done);
     }
     const duplicate = idempotencyKey === undefined ? -1 : 0;
-    replica.waitFor(request.ack, waiter, cas, count, 0, duplicate);
-    replica.wantSubmit();
+    replica.concerns.add(request.ack, waiter, cas, count, 0, duplicate);
+    replica.writes.wantSubmit();
     return undefined;
   }
 
@@ -150,14 +150,14 @@ export class KeyValues {
     }
     const { value } = entry;
     const bytes = this.bytesOf({ namespace, key, value, ttlMs });
-    batcher.open(bytes, replica.now);
+    batcher.open(bytes);
     const deadlineMs = batcher.timestampMs + ttlMs;
     const change = { namespaceId: known.id, key, cas: current };
     batcher.addCommand((writer) => putKvPut(writer, change, deadlineMs, value));
     const after = { cas: current, isLive: true, deadlineMs, bytes: key.length + value.length };
-    this.#pending.set(name, after, replica.openIndex);
-    replica.waitFor(request.ack, waiter, current, 1, 0, -1);
-    replica.wantSubmit();
+    this.#pending.set(name, after, replica.writes.openIndex);
+    replica.concerns.add(request.ack, waiter, current, 1, 0, -1);
+    replica.writes.wantSubmit();
     return undefined;
   }
 
@@ -290,7 +290,7 @@ export class KeyValues {
    * @param isExpired The key had expired when the step was decided: it is deleted first.
    */
   add(step: KvStep, isExpired: boolean): number {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const { key, value, ttlMs } = step;
     const namespaceId = this.#ensure(step.namespace);
     const before = this.#view(step.namespace, key);
@@ -320,7 +320,7 @@ export class KeyValues {
     const known = this.#idOf(name);
     if (known !== undefined) return known;
     const namespaceId = this.#namespaceCount + 1;
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     batcher.addCommand((writer) =>
       putCommand(writer, { kind: "namespaceCreated", namespaceId, name }),
     );
@@ -333,7 +333,7 @@ export class KeyValues {
    * return. Does nothing when this node is not the leader.
    */
   endExpired(namespace: Namespace, key: Uint8Array): void {
-    if (this.#replica.writeGate() !== undefined) return;
+    if (this.#replica.gate.refusal !== undefined) return;
     this.trim();
     if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
   }
@@ -343,15 +343,15 @@ export class KeyValues {
     const { batcher } = this.#replica;
     const namespaceId = this.#idOf(namespace);
     if (namespaceId === undefined) return;
-    batcher.open(KV_DELETED_COMMAND_BYTES + key.length, this.#replica.now);
+    batcher.open(KV_DELETED_COMMAND_BYTES + key.length);
     // Read the index only now: `open` may have closed one entry and opened the next.
-    const { openIndex } = this.#replica;
+    const { openIndex } = this.#replica.writes;
     const cas = this.#view(namespace, key).cas + 1;
     const copy = key.slice();
     batcher.addCommand((writer) => putKvDeleted(writer, { namespaceId, key: copy, cas }, true));
     const after = { cas, isLive: false, deadlineMs: 0, bytes: 0 };
     this.#pending.set(pendingName(namespaceId, copy), after, openIndex);
-    this.#replica.wantSubmit();
+    this.#replica.writes.wantSubmit();
   }
 
   /** Deletes expired keys on the leader, and drops tombstones when there are too many. */
@@ -361,10 +361,10 @@ export class KeyValues {
     replica.kv.sweep(sweptPerTickMax);
     const nowMs = replica.clock.monotonicMs();
     if (!replica.isLeading || nowMs - this.#lastLookMs < expiryIntervalMs) return;
-    if (replica.writeGate() !== undefined) return;
+    if (replica.gate.refusal !== undefined) return;
     this.#lastLookMs = nowMs;
     this.trim();
-    replica.kv.forExpired(replica.now(), expiredPerLookMax, (namespace, key) => {
+    replica.kv.forExpired(replica.time.now(), expiredPerLookMax, (namespace, key) => {
       if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
     });
     this.#forgetDeleted();
@@ -389,12 +389,12 @@ export class KeyValues {
       count -= tombstones;
       bytes -= share * bytes;
       if (tombstoneCasMax <= this.floorOf(name)) continue;
-      batcher.open(COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + 12, this.#replica.now);
+      batcher.open(COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + 12);
       batcher.addCommand((writer) =>
         putCommand(writer, { kind: "namespaceFloor", namespaceId: id, floor: tombstoneCasMax }),
       );
-      this.#floors.set(name, tombstoneCasMax, this.#replica.openIndex);
-      this.#replica.wantSubmit();
+      this.#floors.set(name, tombstoneCasMax, this.#replica.writes.openIndex);
+      this.#replica.writes.wantSubmit();
     }
   }
 

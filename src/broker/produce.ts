@@ -25,7 +25,7 @@ export class Producer {
   /** Accepts a produce request, or returns at once why not. */
   produce(waiter: number, request: ProduceRequest): Refusal | undefined {
     const replica = this.#replica;
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return gate;
     const topic = replica.state.byId(request.topicId);
     if (topic === undefined || topic.isBeingDeleted) return refuse("topic_not_found");
@@ -62,14 +62,14 @@ export class Producer {
     const bytes = Batcher.dataBytes(request);
     const tooLarge = replica.gate.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
-    replica.batcher.open(key === undefined ? bytes : bytes + rememberedBytes(key), replica.now);
+    replica.batcher.open(key === undefined ? bytes : bytes + rememberedBytes(key));
     replica.batcher.addRecords(topic.id, partition, baseOffset, request);
     topic.reservedOffset[partition] = baseOffset + request.count;
     if (key !== undefined) {
       const done = { partition, count: request.count, firstOffset: baseOffset, detail: NO_DETAIL };
       this.#keys.remember(topic.id, key, done);
     }
-    replica.waitFor(
+    replica.concerns.add(
       request.ack,
       waiter,
       baseOffset,
@@ -77,7 +77,7 @@ export class Producer {
       partition,
       key === undefined ? -1 : 0,
     );
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
     return undefined;
   }
 

@@ -156,7 +156,7 @@ export class RetentionPass {
 
   /** Looks at some partitions, and starts a search in those where a record may exceed the limits. */
   #look(pass: Pass): void {
-    const nowMs = this.#replica.now();
+    const nowMs = this.#replica.time.now();
     const { partitionsPerStepMax } = this.#tuning;
     for (let looked = 0; looked < partitionsPerStepMax; ) {
       const topic = pass.topics[pass.topicAt];

@@ -71,7 +71,7 @@ export class Transactions {
     note: (outcome: TransactionOutcome) => void,
   ): Refusal | undefined {
     const { replica, keyValues } = this.#parts;
-    const gate = replica.writeGate();
+    const gate = replica.gate.refusal;
     if (gate !== undefined) return gate;
     const { idempotencyKey, produce, kv, expect } = transaction;
     if (idempotencyKey !== undefined) {
@@ -127,7 +127,7 @@ export class Transactions {
     const { replica, keyValues, groupCommits, queues } = this.#parts;
     const { idempotencyKey, kv, ack } = transaction;
     const looked = kv.map(({ namespace, key }) => keyValues.look(namespace, key));
-    replica.batcher.open(bytes, replica.now);
+    replica.batcher.open(bytes);
     for (const { topic, partition, offset, request } of placed) {
       replica.batcher.addRecords(topic.id, partition, offset, request);
       topic.reservedOffset[partition] = offset + 1;
@@ -146,7 +146,7 @@ export class Transactions {
       return isPut || current > 0 ? made : 0;
     });
     const outcome = {
-      raftIndex: replica.openIndex,
+      raftIndex: replica.writes.openIndex,
       produced: placed.map(({ partition, offset }) => ({ partition, offset })),
       cas,
     };
@@ -156,8 +156,8 @@ export class Transactions {
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
     }
     note(outcome);
-    replica.waitFor(ack, waiter, 0, 0, 0, idempotencyKey === undefined ? -1 : 0);
-    replica.wantSubmit();
+    replica.concerns.add(ack, waiter, 0, 0, 0, idempotencyKey === undefined ? -1 : 0);
+    replica.writes.wantSubmit();
   }
 
   /** The refusal when an expectation does not hold; undefined when it does. */

@@ -92,3 +92,6 @@ export interface ProduceSink {
   /** The request was refused, or its outcome is unknown (`timeout`). */
   refused(waiter: number, refusal: Refusal): void;
 }
+
+/** How many voters must have synced a write before it is answered: a number, or a name. */
+export type WriteConcern = number | "majority" | "all";

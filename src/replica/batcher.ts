@@ -55,6 +55,7 @@ export class Batcher {
   readonly #writeBytesMax: number;
   readonly #entryDataBytesMax: number;
   readonly #consensus: Proposer;
+  readonly #now: () => number;
   readonly #sealed: SealedEntries;
   /** The last entry that was sealed. */
   #chain: ChainEnd;
@@ -88,6 +89,7 @@ export class Batcher {
    * @param options.chain The last entry of the log.
    * @param options.writeBytesMax The largest write: what a new segment can hold.
    * @param options.entryDataBytesMax An entry is closed at this many bytes, or after one request that is larger.
+   * @param options.now Returns the timestamp for a new entry.
    */
   constructor(options: {
     readonly tail: TailBuffer;
@@ -95,6 +97,7 @@ export class Batcher {
     readonly writeBytesMax: number;
     readonly entryDataBytesMax?: number;
     readonly consensus: Proposer;
+    readonly now: () => number;
     readonly sealed: SealedEntries;
   }) {
     this.#tail = options.tail;
@@ -102,6 +105,7 @@ export class Batcher {
     this.#writeBytesMax = options.writeBytesMax;
     this.#entryDataBytesMax = options.entryDataBytesMax ?? REPLICA_TUNING.entryDataBytesMax;
     this.#consensus = options.consensus;
+    this.#now = options.now;
     this.#sealed = options.sealed;
   }
 
@@ -126,8 +130,8 @@ export class Batcher {
     return this.#timestampMs;
   }
 
-  /** Ensures that an entry is open and has space for `bytes` more of data and commands. @param now Timestamp for a new entry. */
-  open(bytes: number, now: () => number): void {
+  /** Ensures that an entry is open and has space for `bytes` more of data and commands. */
+  open(bytes: number): void {
     if (this.#isOpen && this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES > 0) {
       const data = this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES + bytes;
       if (data > this.#entryDataBytesMax) this.seal();
@@ -143,7 +147,7 @@ export class Batcher {
     if (this.#slab !== undefined && this.#entryStart + fresh > this.#writeLimit) this.#closeWrite();
     if (this.#slab === undefined) this.#openWrite(FRAME_BYTES + fresh);
     this.#isOpen = true;
-    this.#timestampMs = now();
+    this.#timestampMs = this.#now();
     this.#dataEnd = this.#entryStart + ENTRY_HEADER_BYTES;
     this.#records = 0;
   }
@@ -252,9 +256,9 @@ export class Batcher {
   }
 
   /** Appends the empty entry that opens a term. */
-  addNoOp(now: () => number): void {
+  addNoOp(): void {
     if (this.#isOpen) this.seal();
-    this.open(0, now);
+    this.open(0);
     this.#sealAs(ENTRY_KIND.noOp);
   }
 

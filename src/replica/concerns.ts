@@ -4,11 +4,8 @@
 
 import type { Membership } from "../model/cluster.ts";
 import type { Refusal } from "../model/errors.ts";
-import type { Ack, ProduceSink } from "../model/produce.ts";
-import type { ReplicaTuning } from "./tuning.ts";
-
-/** How many voters must have synced a write before it is answered: a number, or a name. */
-export type WriteConcern = number | "majority" | "all";
+import type { Ack, ProduceSink, WriteConcern } from "../model/produce.ts";
+import type { Consensus } from "./consensus.ts";
 
 /** Values of `synced` for `ProduceSink.produced`. */
 const SYNCED = { no: 0, yes: 1, later: 2 } as const;
@@ -35,6 +32,7 @@ class WideWaiters {
 
 /** Waiting produce requests by write concern. */
 export class Concerns {
+  readonly #consensus: Consensus;
   readonly #leader: ProduceWaiters;
   readonly #majority: ProduceWaiters;
   readonly #all: WideWaiters;
@@ -43,8 +41,9 @@ export class Concerns {
   readonly #configured: WriteConcern;
   readonly #unconfirmedMax: number;
 
-  constructor(configured: WriteConcern, tuning: ReplicaTuning) {
-    const { unconfirmedMax, waitersCapacityMin } = tuning;
+  constructor(consensus: Consensus, configured: WriteConcern) {
+    const { unconfirmedMax, waitersCapacityMin } = consensus.tuning;
+    this.#consensus = consensus;
     this.#configured = configured;
     this.#unconfirmedMax = unconfirmedMax;
     this.#leader = new ProduceWaiters(waitersCapacityMin);
@@ -67,18 +66,18 @@ export class Concerns {
     return [this.#all, this.#some];
   }
 
-  /** Adds a waiting request. Entry indexes must not decrease. @param voters Number of voters in the present membership. */
+  /** Registers a write request that waits for the open log entry. */
   add(
     ack: Ack,
-    voters: number,
-    entryIndex: number,
     waiter: number,
     firstOffset: number,
     count: number,
     partition: number,
     duplicate: number,
   ): void {
-    this.#ring(ack, voters).add(entryIndex, waiter, firstOffset, count, partition, duplicate);
+    const { membership, raft } = this.#consensus;
+    const ring = this.#ring(ack, membership.voters.length);
+    ring.add(raft.lastIndex + 1, waiter, firstOffset, count, partition, duplicate);
   }
 
   #ring(ack: Ack, voters: number): ProduceWaiters {

@@ -3,8 +3,7 @@
 import type { Logger } from "../lib/logger.ts";
 import type { LoopTrace } from "../lib/loop-trace.ts";
 import type { Disk, Identity, LogLimits } from "../log/mod.ts";
-import type { ProduceSink } from "../model/produce.ts";
-import type { WriteConcern } from "./concerns.ts";
+import type { ProduceSink, WriteConcern } from "../model/produce.ts";
 import type { Clock, PeerAddress, RequestTurn, Transport } from "./ports.ts";
 import type { Tuning } from "./tuning.ts";
 

@@ -15,7 +15,7 @@ import {
 } from "../log/mod.ts";
 import { isAlone, isMember, type Membership } from "../model/cluster.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Ack, ProduceSink } from "../model/produce.ts";
+import type { ProduceSink } from "../model/produce.ts";
 import { type RaftState, termAt } from "../raft/mod.ts";
 import type { TopicsState } from "../topics/mod.ts";
 import { isOtherThan, peersOf } from "./addresses.ts";
@@ -73,6 +73,11 @@ export class Replica {
   readonly disk: Disk;
   readonly sink: ProduceSink;
   readonly consensus: Consensus;
+  readonly raft: RaftState;
+  readonly log: SegmentLog;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly batcher: Batcher;
   readonly gate: Gate;
   readonly writes: Writes;
   readonly transfers: Transfers;
@@ -117,6 +122,8 @@ export class Replica {
     const { addresses, electionTicks, tickMs } = cluster;
     this.#options = options;
     this.disk = disk;
+    this.clock = clock;
+    this.logger = logger;
     this.sink = options.sink;
     const recovered = recoverState(disk.files, options.tuning ?? {}, {
       identity: options.identity,
@@ -143,14 +150,17 @@ export class Replica {
     });
     const { tuning } = consensus;
     this.consensus = consensus;
+    this.raft = consensus.raft;
+    this.log = consensus.log;
     this.turns = new TurnWatch(clock, logger, tuning, options.trace);
     this.time = new LogClock(consensus, recovered.log.active.chain.timestampMs);
     this.writes = new Writes(consensus, this.time, recovered.log, electionTicks * tickMs);
+    this.batcher = this.writes.batcher;
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
     this.transfers = new Transfers(consensus, this.gate, this.writes);
     this.members = new Members(this);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
-    this.concerns = new Concerns(cluster.writeConcern, tuning);
+    this.concerns = new Concerns(consensus, cluster.writeConcern);
     this.reads = new Reads(consensus, Math.floor(clock.wallMs()) * READS_PER_MS);
     const intake = new Intake();
     this.#offsets = new PartitionOffsets(this.state);
@@ -187,8 +197,8 @@ export class Replica {
       return !isAlone(this.membership, this.self.nodeId);
     };
     log.reader.buffers.onRetire = () => consensus.wantTurn();
-    this.disk.onWake = () => this.turn();
-    consensus.transport.onWake = () => this.turn();
+    this.disk.onWake = () => consensus.wantTurn();
+    consensus.transport.onWake = () => consensus.wantTurn();
     consensus.transport.introduce(this.self, () => log.syncedIndex);
     if (this.isListOther) {
       const members = this.membership.members.map((member) => member.nodeId).join(",");
@@ -205,26 +215,6 @@ export class Replica {
         "state_over_budget",
         `Cannot hold the keys of the log: they take ${memoryBytes} bytes, the limit is ${keyMemoryBytesMax}. Raise RF_KV_BYTES`,
       );
-  }
-
-  get raft(): RaftState {
-    return this.consensus.raft;
-  }
-
-  get log(): SegmentLog {
-    return this.consensus.log;
-  }
-
-  get batcher(): Batcher {
-    return this.writes.batcher;
-  }
-
-  get clock(): Clock {
-    return this.consensus.clock;
-  }
-
-  get logger(): Logger {
-    return this.consensus.logger;
   }
 
   /** What this node tells its peers about itself in the handshake. */
@@ -247,11 +237,6 @@ export class Replica {
     return this.gate.isLeading;
   }
 
-  /** The refusal for writes at this node; undefined when it accepts them. */
-  writeGate(): Refusal | undefined {
-    return this.gate.refusal;
-  }
-
   get appliedIndex(): number {
     return this.#applier.appliedIndex;
   }
@@ -271,28 +256,6 @@ export class Replica {
     return isOtherThan(this.#options.cluster.addresses, this.membership);
   }
 
-  /** Index of the open entry, or of the next one when none is open. */
-  get openIndex(): number {
-    return this.writes.openIndex;
-  }
-
-  /** The timestamp for an entry that is opened now. */
-  readonly now = (): number => this.time.now();
-
-  /** Registers a produce request that waits for the open entry. */
-  waitFor(
-    ack: Ack,
-    waiter: number,
-    firstOffset: number,
-    count: number,
-    partition: number,
-    duplicate: number,
-  ): void {
-    const voters = this.membership.voters.length;
-    const { openIndex } = this;
-    this.concerns.add(ack, voters, openIndex, waiter, firstOffset, count, partition, duplicate);
-  }
-
   /**
    * Calls `run` in a later turn, once everything that this node has accepted so far is applied and a majority has confirmed
    * that it is still the leader. Calls `lost` when that cannot be confirmed.
@@ -308,16 +271,6 @@ export class Replica {
     const { pendingIndex } = this.writes;
     if (pendingIndex > this.appliedIndex) this.callbacks.add(pendingIndex, confirm, refuseIt);
     else confirm();
-  }
-
-  /** Tells the replica that the open entry has new content. While a write is in flight, its completion starts the turn. */
-  wantSubmit(): void {
-    if (this.log.isIdle) this.consensus.wantTurn();
-  }
-
-  /** Asks for a turn. Further calls before it begins have no effect. */
-  wantTurn(): void {
-    this.consensus.wantTurn();
   }
 
   /** Runs one turn. Throws `FatalError` and `InvariantError`: both stop the node. */
@@ -536,7 +489,7 @@ export class Replica {
     state.dropPending();
     this.transfers.lead();
     this.time.lead();
-    this.batcher.addNoOp(this.now);
+    this.batcher.addNoOp();
     this.settings.propose();
     this.callbacks.add(raft.lastIndex, () => this.#establish(), ignore);
     this.consensus.wantTurn();

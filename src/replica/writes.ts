@@ -45,6 +45,7 @@ export class Writes {
       writeBytesMax: log.writeBytesMax,
       entryDataBytesMax: tuning.entryDataBytesMax,
       consensus,
+      now: time.now,
       sealed: this.unapplied,
     });
   }
@@ -88,14 +89,16 @@ export class Writes {
       putCommand(writer, command);
       return writer.written();
     });
-    batcher.open(
-      encoded.reduce((sum, { length }) => sum + length, 0),
-      this.#time.now,
-    );
+    batcher.open(encoded.reduce((sum, { length }) => sum + length, 0));
     for (const bytes of encoded) batcher.addCommand((writer) => writer.raw(bytes));
     batcher.seal(isConfiguration);
     this.#consensus.wantTurn();
     return raft.lastIndex;
+  }
+
+  /** Asks for a turn that submits the open entry. While a write is in flight, its completion asks for that turn. */
+  wantSubmit(): void {
+    if (this.#consensus.log.isIdle) this.#consensus.wantTurn();
   }
 
   /** Submits the next write, unless one is in flight. @param isOpen Whether this node accepts requests, which may still arrive. */

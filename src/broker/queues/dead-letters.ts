@@ -113,14 +113,14 @@ export class DeadLetters {
       present?.tag !== tag ||
       present.attempts !== attempts ||
       // The worker that wants this may have lost the message while its record was read.
-      (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.now());
-    if (replica.writeGate() !== undefined || isOver || this.#changes.isBusy(queue, message))
+      (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
+    if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, message))
       return "changed";
     const { deadLetter } = settings;
     if (record === undefined || deadLetter === "") {
-      replica.batcher.open(GIVEN_UP, replica.now);
+      replica.batcher.open(GIVEN_UP);
       this.#changes.settle(queue, message, record === undefined ? SETTLED.lost : SETTLED.dead);
-      replica.wantSubmit();
+      replica.writes.wantSubmit();
       return "done";
     }
     const topic = replica.state.byName(deadLetter);
@@ -139,7 +139,7 @@ export class DeadLetters {
     ]);
     copyRecord(replica, topic, { ...record, headers }, GIVEN_UP);
     this.#changes.settle(queue, message, SETTLED.dead);
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
     return "done";
   }
 }
@@ -166,7 +166,7 @@ export function copyRecord(
   partition = record.key === undefined ? 0 : choosePartition(record.key, topic.partitions),
 ): void {
   const request = requestFor(topic.id, partition, record);
-  replica.batcher.open(Batcher.dataBytes(request) + CHUNK_COMMAND_BYTES + moreBytes, replica.now);
+  replica.batcher.open(Batcher.dataBytes(request) + CHUNK_COMMAND_BYTES + moreBytes);
   const offset = topic.reservedOffset[partition] ?? 0;
   replica.batcher.addRecords(topic.id, partition, offset, request);
   topic.reservedOffset[partition] = offset + 1;

@@ -155,9 +155,9 @@ export class HandOut {
     const changes = this.#changes;
     const bytes =
       (decided.length + lost.length) * MESSAGE_HELD_BYTES + next.size * QUEUE_ADVANCED_BYTES;
-    replica.batcher.open(bytes, replica.now);
+    replica.batcher.open(bytes);
     const leasedUntilMs = replica.batcher.timestampMs + leaseMs;
-    const tag = replica.openIndex % 2 ** 32;
+    const tag = replica.writes.openIndex % 2 ** 32;
     const messages: LeasedMessage[] = [];
     for (const { message, isNew, isLeased } of decided) {
       if (!isLeased) {
@@ -178,7 +178,7 @@ export class HandOut {
       const { deadCount } = changes.positionOf(queue, partition);
       changes.advance(queue, partition, { nextOffset, deadCount });
     }
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
     return messages;
   }
 }

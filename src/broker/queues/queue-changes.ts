@@ -71,7 +71,7 @@ export class QueueChanges {
 
   /** Puts the new state of a message into the open entry, which must have space for it. */
   hold(queue: Queue, message: HeldMessage, isNew: boolean): void {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const { partition, offset, keyHash } = message;
     batcher.addCommand((writer) => putMessageHeld(writer, queue.id, message, isNew));
     if (!isNew) this.#messages.set(nameOf(queue, partition, offset), true, openIndex);
@@ -80,7 +80,7 @@ export class QueueChanges {
 
   /** Counts new messages in the open entry. */
   added(count: number): void {
-    this.#added.set("", true, this.#replica.openIndex, count);
+    this.#added.set("", true, this.#replica.writes.openIndex, count);
   }
 
   /** Settles a message in the open entry. @param how One of `SETTLED`. */
@@ -89,7 +89,7 @@ export class QueueChanges {
     message: Pick<HeldMessage, "partition" | "offset" | "tag">,
     how: number,
   ): void {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const { partition, offset } = message;
     batcher.addCommand((writer) => putMessageSettled(writer, queue.id, message, how));
     this.#messages.set(nameOf(queue, partition, offset), true, openIndex);
@@ -100,7 +100,7 @@ export class QueueChanges {
 
   /** Moves a queue on in a partition, in the open entry. */
   advance(queue: Queue, partition: number, position: Position): void {
-    const { batcher, openIndex } = this.#replica;
+    const { batcher, openIndex } = this.#replica.writes;
     const command = { kind: "queueAdvanced", queueId: queue.id, partition, ...position } as const;
     batcher.addCommand((writer) => putCommand(writer, command));
     this.#positions.set(`${queue.id} ${partition}`, position, openIndex);

@@ -234,7 +234,7 @@ export class Queues {
     topic: string,
     group: string,
   ): Promise<Result<{ queue: Queue; topic: Topic }, Refusal>> {
-    const gate = this.#replica.writeGate();
+    const gate = this.#replica.gate.refusal;
     const found = gate === undefined ? this.#find(topic, group) : fail(gate);
     if (found.ok || gate !== undefined) return Promise.resolve(found);
     return settled(this.#replica, () => Promise.resolve(this.#find(topic, group)));
@@ -279,7 +279,7 @@ export class Queues {
     const { state, callbacks } = this.#replica;
     const queue = state.queues.byId(queueId);
     const topic = queue === undefined ? undefined : state.byId(queue.topicId);
-    const gate = this.#replica.writeGate();
+    const gate = this.#replica.gate.refusal;
     for (const worker of line.workers) {
       const { request, resolve } = worker;
       const refusal =
@@ -299,7 +299,7 @@ export class Queues {
         line.workers.delete(worker);
         const answer = succeed({ topicId: topic.id, messages });
         callbacks.add(
-          this.#replica.openIndex,
+          this.#replica.writes.openIndex,
           () => resolve(answer),
           (lost) => resolve(fail(lost)),
         );
@@ -313,7 +313,7 @@ export class Queues {
           worker.reject(error);
           again();
         });
-      } else if (isChanged) callbacks.add(this.#replica.openIndex, again, again);
+      } else if (isChanged) callbacks.add(this.#replica.writes.openIndex, again, again);
       else this.#wait(queue, line);
       break;
     }
@@ -390,7 +390,7 @@ export class Queues {
   settleHeld({ queue, message }: HeldInQueue): void {
     this.#changes.settle(queue, message, SETTLED.done);
     const serve = (): void => this.#serve(queue.id);
-    this.#replica.callbacks.add(this.#replica.openIndex, serve, serve);
+    this.#replica.callbacks.add(this.#replica.writes.openIndex, serve, serve);
   }
 
   /** The settings and numbers of a queue. `not_found`, `topic_not_found`. */

@@ -48,7 +48,7 @@ export class Redrive {
   run(request: RedriveRequest): Promise<Result<Redriven, Refusal>> {
     const from = this.#replica.state.byName(request.topic);
     const refusal =
-      this.#replica.writeGate() ??
+      this.#replica.gate.refusal ??
       (from === undefined ? noSuchTopic(request.topic) : undefined) ??
       (this.#isBusy ? BUSY : undefined);
     if (refusal !== undefined || from === undefined)
@@ -75,11 +75,11 @@ export class Redrive {
     if (offset >= (from.nextOffset[partition] ?? 0))
       return this.#partition(request, from, partition + 1, sent);
     return readRecord(this.#read, from.id, partition, offset).then((record) => {
-      const refusal = this.#replica.writeGate() ?? this.#replica.gate.diskRefusal;
+      const refusal = this.#replica.gate.refusal ?? this.#replica.gate.diskRefusal;
       if (refusal !== undefined) return fail(refusal);
       const origin = record && originOf(record);
       if (record === undefined || origin === undefined) {
-        this.#replica.batcher.open(GroupCommits.bytesOf(GROUP), this.#replica.now);
+        this.#replica.batcher.open(GroupCommits.bytesOf(GROUP));
         this.#pass(from, partition, offset);
         return this.#partition(request, from, partition, { ...sent, skipped: sent.skipped + 1 });
       }
@@ -104,7 +104,7 @@ export class Redrive {
   /** Notes in the open entry that a dead letter is done. */
   #pass(from: Topic, partition: number, offset: number): void {
     this.#groupCommits.add(from.id, partition, GROUP, offset);
-    this.#replica.wantSubmit();
+    this.#replica.writes.wantSubmit();
   }
 }
 

@@ -51,7 +51,7 @@ export class Settling {
       if (id === undefined) return Promise.resolve(fail(notALease(settlement.lease)));
       read.push({ settlement, id });
     }
-    const gate = this.#replica.writeGate();
+    const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
     this.#changes.trim();
     // Another request is changing one of the messages. It may be the same request, sent again.
@@ -65,7 +65,7 @@ export class Settling {
       decided.set(name, outcome);
       return outcome;
     });
-    this.#replica.wantSubmit();
+    this.#replica.writes.wantSubmit();
     return this.#giveUp(queue, read, outcomes).then((given) => {
       const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
       return isWritten
@@ -79,7 +79,7 @@ export class Settling {
     const message = queue.messages.find(id.partition, id.offset);
     const isIts = message?.tag === id.tag && message.attempts === id.attempts;
     // The open entry may be full, and the change gets into a later one.
-    const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.now();
+    const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
     return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
   }
 
@@ -87,11 +87,11 @@ export class Settling {
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
     const message = this.held(queue, id);
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
-    const { batcher, now } = this.#replica;
+    const { batcher } = this.#replica;
     const { kind } = settlement;
     const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
     if (kind === "reject" || isExhausted) return "later";
-    batcher.open(MESSAGE_HELD_BYTES, now);
+    batcher.open(MESSAGE_HELD_BYTES);
     if (kind === "ack") this.#changes.settle(queue, message, SETTLED.done);
     else this.#changes.hold(queue, this.#changed(queue, message, settlement), false);
     return OUTCOMES[kind];

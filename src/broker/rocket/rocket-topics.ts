@@ -107,13 +107,13 @@ export class RocketTopics {
       this.#refuseExpected(waiter, request.expectedOffset, records.nextOffset);
       return;
     }
-    const firstOffset = this.#ring.append(records, request, this.#replica.now());
+    const firstOffset = this.#ring.append(records, request, this.#replica.time.now());
     if (lane.reservedEnd - records.nextOffset <= this.#tuning.rocketBlockOffsets / 2)
       this.#reserve(lane);
     sink.produced(waiter, firstOffset, request.count, partition, 0, -1, -1);
     if (readers.size === 0) return;
     readers.grantRecords(lane.topic.id, partition, records.nextOffset);
-    this.#replica.wantTurn();
+    this.#replica.consensus.wantTurn();
   }
 
   /** The refusal names the next offset. Only a node that is still the leader knows it, so a majority must confirm that first. */
@@ -141,13 +141,13 @@ export class RocketTopics {
       Math.ceil(wanted / this.#tuning.rocketBlockOffsets) * this.#tuning.rocketBlockOffsets,
     );
     const replica = this.#replica;
-    replica.batcher.open(RESERVED_BYTES, replica.now);
+    replica.batcher.open(RESERVED_BYTES);
     replica.batcher.addCommand((writer) =>
       putCommand(writer, { kind: "rocketReserved", topicId: topic.id, partition, reservedEnd }),
     );
-    replica.wantSubmit();
+    replica.writes.wantSubmit();
     replica.callbacks.add(
-      replica.openIndex,
+      replica.writes.openIndex,
       () => this.#reserved(lane, reservedEnd),
       // `drop` answers the waiting requests.
       () => undefined,
@@ -231,7 +231,7 @@ export class RocketTopics {
 
   /** Drops records that exceed their retention limits. */
   trim(limitsOf: (topic: Topic, partition: number) => RetentionRule): void {
-    const nowMs = this.#replica.now();
+    const nowMs = this.#replica.time.now();
     for (const { topic, partition, records } of this.#lanes.values()) {
       if (records.oldest === undefined) continue;
       const { ttlMs, maxBytes } = limitsOf(topic, partition);
@@ -253,7 +253,7 @@ export class RocketTopics {
   /** This node is no longer the leader: drops all records, and wakes their readers, which must ask another node. */
   drop(): void {
     const { state, readers } = this.#replica;
-    const gate = this.#replica.writeGate() ?? refuse("not_leader");
+    const gate = this.#replica.gate.refusal ?? refuse("not_leader");
     for (const lane of this.#lanes.values()) this.#refuse(lane, gate);
     this.#lanes.clear();
     this.#ring.clear();
@@ -263,7 +263,7 @@ export class RocketTopics {
       for (let partition = 0; partition < topic.partitions; partition++)
         readers.grant(partitionKey(topic.id, partition), Number.MAX_SAFE_INTEGER);
     }
-    this.#replica.wantTurn();
+    this.#replica.consensus.wantTurn();
   }
 
   /** Refuses the waiting requests of a partition. None of them has an offset yet, so they may be sent to another node. */

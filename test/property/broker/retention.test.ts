@@ -46,13 +46,17 @@ test("retention keeps exactly what the rule of each partition allows, in any fil
       const topic = node.topic("t", PARTITIONS);
       const chunks: Chunk[][] = Array.from({ length: PARTITIONS }, () => []);
       const pass = (ageMs: number, bytesMax: number): void => {
-        const nowMs = node.replica.now();
+        const nowMs = node.replica.time.now();
         node.good(node.broker.collect({ maxAgeMs: ageMs, maxBytes: bytesMax }));
         for (const [partition, list] of chunks.entries()) {
           const { startOffset: floor, nextOffset } = node.broker.partition(topic, partition);
           // Time passes while retention runs.
           const least = floorOf(list, nextOffset, { ageMs, bytesMax, nowMs });
-          const most = floorOf(list, nextOffset, { ageMs, bytesMax, nowMs: node.replica.now() });
+          const most = floorOf(list, nextOffset, {
+            ageMs,
+            bytesMax,
+            nowMs: node.replica.time.now(),
+          });
           expect(floor).toBeGreaterThanOrEqual(least);
           expect(floor).toBeLessThanOrEqual(most);
           while ((list[0]?.firstOffset ?? floor) < floor) list.shift();

@@ -98,6 +98,7 @@ class World {
       randomSalt: () => ++this.#salt,
     });
     const batcher = new Batcher({
+      now: () => 1,
       tail: log.tail,
       chain: recovered.active.chain,
       writeBytesMax: log.writeBytesMax,

@@ -72,13 +72,13 @@ test("entries contain all additions in order per partition, with one chunk per p
       let index = 0;
       let now = 1000;
       const batcher = new Batcher({
+        now: () => ++now,
         tail: new TailBuffer(disk, 1 << 14, 1 << 14),
         chain: CHAIN_START,
         writeBytesMax: 1 << 22,
         consensus: { propose: () => ({ index: ++index, term: 1 }) },
         sealed: new Set(),
       });
-      const time = (): number => ++now;
       const wanted = new Map<string, string[]>();
       const next = new Map<string, number>();
       let commands = 0;
@@ -114,7 +114,7 @@ test("entries contain all additions in order per partition, with one chunk per p
           case "records": {
             const request = requestOf(values);
             const base = next.get(key) ?? 0;
-            batcher.open(Batcher.dataBytes(request), time);
+            batcher.open(Batcher.dataBytes(request));
             batcher.addRecords(topicId, partition, base, request);
             next.set(key, base + values.length);
             const list = wanted.get(key) ?? [];
@@ -122,7 +122,7 @@ test("entries contain all additions in order per partition, with one chunk per p
             break;
           }
           case "command":
-            batcher.open(64, time);
+            batcher.open(64);
             batcher.addCommand((writer) => putCommand(writer, { kind: "topicDeleted", topicId }));
             commands += 1;
             break;
@@ -130,7 +130,7 @@ test("entries contain all additions in order per partition, with one chunk per p
             if (batcher.isOpen) batcher.seal();
             break;
           case "noOp":
-            batcher.addNoOp(time);
+            batcher.addNoOp();
             noOps += 1;
             break;
           case "take":
@@ -196,6 +196,7 @@ test("a request is always one entry, and small requests share entries of up to o
   const sealed: number[] = [];
   let index = 0;
   const batcher = new Batcher({
+    now: () => 1,
     tail: new TailBuffer(simDisk(), 1 << 22, 1 << 22),
     chain: CHAIN_START,
     writeBytesMax: 1 << 24,
@@ -204,7 +205,7 @@ test("a request is always one entry, and small requests share entries of up to o
   });
   const add = (bytes: number, offset: number): void => {
     const request = requestOf([new Uint8Array(bytes)]);
-    batcher.open(Batcher.dataBytes(request), () => 1);
+    batcher.open(Batcher.dataBytes(request));
     batcher.addRecords(1, 0, offset, request);
   };
   for (let i = 0; i < 10; i++) add(200_000, i);
@@ -221,6 +222,7 @@ test("no write is larger than a new segment, even after a request that fills one
   // Not a multiple of the page size, so that the memory of a large request is larger than the largest write.
   const writeBytesMax = 100_001;
   const batcher = new Batcher({
+    now: () => 1,
     tail: new TailBuffer(simDisk(), 1 << 14, 1 << 14),
     chain: CHAIN_START,
     writeBytesMax,
@@ -230,7 +232,7 @@ test("no write is larger than a new segment, even after a request that fills one
   let offset = 0;
   for (const bytes of [writeBytesMax - 1024, 900, 900, 20, 900]) {
     const request = requestOf([new Uint8Array(bytes)]);
-    batcher.open(Batcher.dataBytes(request), () => 1);
+    batcher.open(Batcher.dataBytes(request));
     batcher.addRecords(1, 0, offset++, request);
   }
 

@@ -269,7 +269,7 @@ export class ClusterNode {
         this.#world.trace.about(this, "replaced");
         this.#forget();
       },
-      onLive: (live) => this.#isLive(live, transport),
+      onLive: (live) => this.#isLive(live),
     });
     this.#node = node;
     node.open();
@@ -293,11 +293,8 @@ export class ClusterNode {
     this.wasReady = false;
   }
 
-  #isLive({ replica, broker }: LiveNode, transport: Transport): void {
+  #isLive({ replica, broker }: LiveNode): void {
     this.generation += 1;
-    // These callbacks come from inside a disk or network event, so the turn runs after it.
-    this.disk.onWake = () => this.#wake();
-    transport.onWake = () => this.#wake();
     plantClusterBug(this.#world.bug, this, replica);
     this.replica = replica;
     this.broker = broker;

@@ -278,7 +278,7 @@ function saveEarly(node: ClusterNode, replica: Replica): void {
     if (state.configurationIndex !== raft.configurationIndex) return;
     states.set(token, state);
     early.add(token--);
-    replica.wantTurn();
+    replica.consensus.wantTurn();
   };
   log.completed = (completion) => {
     const state = states.get(completion.token);
@@ -324,7 +324,7 @@ function writeTwo(node: ClusterNode, replica: Replica): void {
       ahead = token;
       isClaimed = true;
       early.add(0);
-      replica.wantTurn();
+      replica.consensus.wantTurn();
     }
     token -= 1;
   };

@@ -6,7 +6,7 @@ import { Prng } from "../../../src/lib/prng.ts";
 import type { Result } from "../../../src/lib/result.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
-import type { WriteConcern } from "../../../src/replica/concerns.ts";
+import type { WriteConcern } from "../../../src/model/produce.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { SimCrash } from "./disk.ts";
 import { isSentOn, SimMember, TICK_MS } from "./member.ts";

@@ -6,7 +6,7 @@ import { HttpServer } from "../../../src/http/mod.ts";
 import { Listener } from "../../../src/io/mod.ts";
 import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
 import { createHaMetrics, createMetrics } from "../../../src/metrics/mod.ts";
-import { refuse } from "../../../src/model/errors.ts";
+import { type Refusal, refuse } from "../../../src/model/errors.ts";
 import { ALONE } from "../../../src/replica/mod.ts";
 import { program } from "../process/node.ts";
 import type { SimDisk } from "./disk.ts";
@@ -25,12 +25,17 @@ export interface HttpNode extends AsyncDisposable {
 const LOG_LIMITS = { segmentBytes: 8 << 20, slabBytes: 4 << 20, tailBytes: 1 << 20 };
 
 /** Makes a node refuse writes like a follower. Without a URL, the node accepts writes again. */
-export function follow({ broker }: HttpNode, leaderUrl?: string): void {
+export function follow(node: HttpNode, leaderUrl?: string): void {
   const refusal =
     leaderUrl === undefined
       ? undefined
       : refuse("redirect_to_leader", undefined, { leader_url: leaderUrl });
-  broker.replica.writeGate = () => refusal;
+  refuseWrites(node, refusal);
+}
+
+/** Makes a node answer all writes with a refusal. Without one, the node accepts writes again. */
+export function refuseWrites({ broker }: HttpNode, refusal: Refusal | undefined): void {
+  Object.defineProperty(broker.replica.gate, "refusal", { value: refusal, configurable: true });
 }
 
 /** Starts a node with these environment variables. */

@@ -222,12 +222,6 @@ export class SimMember {
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onLive: () => {
-        // Run the turn after the event that woke the node, not inside it.
-        const wake = (): void => {
-          this.#isTurnWanted = true;
-        };
-        this.disk.onWake = wake;
-        transport.onWake = wake;
         this.#isTurnWanted = true;
         this.#tickMs = this.#cluster.nowMs;
         this.#formMs = NEVER;

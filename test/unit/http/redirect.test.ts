@@ -6,7 +6,7 @@ import { ErrorReplies } from "../../../src/http/errors.ts";
 import { refuse } from "../../../src/model/errors.ts";
 import { ContractClient, type Reply } from "../../suites/http/client.ts";
 import { sendRaw } from "../../suites/http/raw.ts";
-import { follow, type HttpNode, startHttpNode } from "../../support/sim/http-node.ts";
+import { follow, type HttpNode, refuseWrites, startHttpNode } from "../../support/sim/http-node.ts";
 
 const LEADER = "https://leader.example:1109";
 
@@ -133,7 +133,7 @@ describe("every write route", () => {
     await using node = await follower();
     const routes = (await writesOf(node.server)).filter(({ route }) => !LOCAL.includes(route));
     for (const code of ["not_leader", "not_ready"] as const) {
-      node.server.broker.replica.writeGate = () => refuse(code);
+      refuseWrites(node.server, refuse(code));
       for (const { method, path } of routes) {
         const reply = await node.client.call(method, path, { body: "{}" });
 

@@ -75,7 +75,7 @@ test("a deposed leader that knows its successor redirects writes that were not y
   cluster.until(() => !old.replica.log.isIdle);
   const open = old.send(topic, "open");
   cluster.until(() => old.isAnswered(open));
-  cluster.until(() => old.replica.writeGate()?.code === "redirect_to_leader");
+  cluster.until(() => old.replica.gate.refusal?.code === "redirect_to_leader");
   const late = old.send(topic, "late");
 
   expect(["not_leader", "redirect_to_leader"]).toContain(old.refused(open).code);

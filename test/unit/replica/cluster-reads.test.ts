@@ -129,7 +129,7 @@ test("a ready node continues to serve committed records after the leader is gone
 
   expect(first.broker.status().ready).toBe(true);
   expect(first.texts(topic)).toEqual(["0", "1", "2", "3", "4"]);
-  expect(first.replica.writeGate()?.code).toBe("not_leader");
+  expect(first.replica.gate.refusal?.code).toBe("not_leader");
 });
 
 test("no node shows a record that is not committed", () => {

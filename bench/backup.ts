@@ -38,7 +38,7 @@ const port = freePort();
 const url = `http://127.0.0.1:${port}`;
 const common = { url, protocol: "http1" } as const;
 
-/** Writes records with `bytes` bytes in total. */
+/** Writes records until they total `bytes` bytes. */
 async function store(bytes: number): Promise<void> {
   const path = `${url}/broker/topics/${TARGET.topic}/produce-ndjson?partition=${TARGET.partition}`;
   for (let done = 0; done < bytes; done += BATCH_RECORDS * RECORD_BYTES) {

@@ -22,7 +22,7 @@ const { values } = parseArgs({
 const BATCH_RECORDS = 1000;
 const FILL_MS = 1000;
 const CAPACITY_MS = 3000;
-/** The load runs in slices with separate percentiles, so that one slow second is visible among many fast ones. */
+/** The load runs in short intervals (slices) with separate percentiles, so that one slow second stands out. */
 const SLICE_MS = 1000;
 /** The follower has caught up when it lags by fewer entries than this. Under load, the lag is never 0. */
 const LAG_ENTRIES = 1000;
@@ -56,7 +56,7 @@ while (behind < Number(values.records)) {
 }
 process.stderr.write("\n");
 
-/** Runs the load for one slice. @returns latencies in milliseconds. */
+/** Runs the load for `SLICE_MS`. @returns latencies in milliseconds. */
 const slice = async (): Promise<{ p50: number; p99: number; p99_9: number; max: number }> => {
   const result = await runLoad({ ...base, work, durationMs: SLICE_MS, ratePerSecond });
   const { p50, p99, p99_9, max } = result.latency;

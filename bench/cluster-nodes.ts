@@ -20,7 +20,7 @@ export interface MeasuredCluster extends AsyncDisposable {
 /** Starts a cluster, waits for its leader and creates the topic. */
 export async function startMeasured(options: {
   readonly nodes: number;
-  /** Default: true if the environment contains `TLS=1`. */
+  /** Whether the nodes use TLS between each other. Default: true if the environment contains `TLS=1`. */
   readonly isTls?: boolean;
   readonly env?: Readonly<Record<string, string>>;
 }): Promise<MeasuredCluster> {

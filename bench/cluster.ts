@@ -53,8 +53,8 @@ interface Measured {
 }
 
 /**
- * Result of one slice. `server` is the processor time of all processes together, `recordsPerSync` has one value per
- * node.
+ * Result of one measurement interval. `server` is the processor time of all processes together, `recordsPerSync` has one
+ * value per node.
  */
 interface ClusterSlice extends LoadResult {
   readonly server: CpuFigures;

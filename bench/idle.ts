@@ -33,7 +33,7 @@ const residentMiB = async (): Promise<number> => {
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
 };
 
-/** Share of one processor over some seconds, in percent. */
+/** CPU usage of the node over a few seconds, in percent of one core. */
 async function processorPercent(): Promise<number> {
   const before = readProcessCpu(server.pid);
   await Bun.sleep(Number(values.seconds) * 1000);

@@ -45,7 +45,7 @@ const PARTS = {
 } as const;
 type Part = keyof typeof PARTS;
 
-/** Finds the part for a line of the `perf` report. @param object The file that contains the code. */
+/** Assigns a line of the `perf` report to a software component. @param object The file that contains the code. */
 function partOf(thread: string, main: string, object: string): Part {
   if (thread.startsWith("iou-")) return "disk";
   if (thread !== main) return "helpers";

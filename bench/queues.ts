@@ -36,7 +36,7 @@ interface Figures {
 
 /** A queue under measurement. */
 interface Candidate extends AsyncDisposable {
-  /** Adds jobs at once. */
+  /** Enqueues several jobs at once. */
   add(names: readonly string[]): Promise<void>;
   /** Starts workers that call `take` for each job. Returns a function that stops them. */
   work(

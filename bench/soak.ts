@@ -190,7 +190,7 @@ try {
   await Promise.all(beside);
   const of = (name: keyof Sample, part: readonly Sample[]): number =>
     Math.round(median(part.map((sample) => sample[name])) * 100) / 100;
-  // Skip the first tenth, in which the topics have not reached their retention limits yet.
+  // Skip the first tenth of the samples, in which the topics have not reached their retention limits yet.
   const settled = samples.slice(Math.floor(samples.length / 10));
   const half = settled.length >> 1;
   const names = ["residentMiB", "descriptors", "directoryMiB", "p50", "p99", "p999"] as const;

@@ -127,7 +127,7 @@ interface Driven {
   /** Latencies from the intended send time: of all writes, and of the writes during no slowdown of the machine. */
   readonly all: LatencySummary;
   readonly undisturbed: LatencySummary;
-  /** The same latencies as measured by the server, if it reports them. */
+  /** Write latencies as measured by the server, if it reports them. */
   readonly server: LatencySummary;
   readonly serverUndisturbed: LatencySummary;
   readonly slowestBySecond: readonly number[];

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the last release from the history of this repository into dist/, for the tests of upgrades and of going back.
+# Builds the last release from the history of this repository into dist/, for the tests of upgrades and downgrades.
 set -eu
 cd "$(dirname "$0")/.."
 release=0.1.0

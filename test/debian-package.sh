@@ -30,7 +30,7 @@ sed -i "s/^Version: .*/Version: $version+next/" "$work/next/DEBIAN/control"
 dpkg-deb --root-owner-group -Znone --build "$work/next" "$work/root/next.deb" >/dev/null
 rm -r "$work/next"
 cp "$1" "$work/root/ayder.deb"
-# It forbids services to start in build environments.
+# This policy file prevents services from starting in build environments.
 rm -f "$work/root/usr/sbin/policy-rc.d"
 # Without this file, dpkg does not index all manual pages again after each step.
 rm -f "$work/root/var/lib/man-db/auto-update"
@@ -65,7 +65,7 @@ holds() { # VALUES...
   got=$(inside ayder consume orders --json | sed -n 's/.*"value":"\([^"]*\)".*/\1/p' | sort | tr '\n' ' ')
   [ "$got" = "$* " ] || fail "the topic has $got, not $*"
 }
-# Somebody who has just read the documentation: no root, no token, no settings.
+# Act as a new user who follows the documentation: no root, no token, no settings.
 as_reader() { inside runuser --login reader --command "$1"; }
 write() { # VALUE
   as_reader "echo '$1' | ayder produce orders" >/dev/null || fail "the node takes no record"

@@ -5,14 +5,14 @@
 #
 #   test/docker-steps.sh [Dockerfile | Dockerfile.musl]      root on Debian, with debootstrap and curl; some minutes
 #
-# BASE=DIR keeps Debian's base system there for the next time. What is not exercised is said at the end.
+# BASE=DIR caches Debian's base system in DIR. The script ends with a list of what it did not test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 file=${1:-Dockerfile}
 repository=$PWD
 work=$(mktemp -d)
 leave() {
-  # What is mounted in the roots must be gone before they are removed.
+  # Unmount everything in the chroots before removing them.
   mount | awk -v at="$work/" 'index($3, at) == 1 { print $3 }' | sort -r | while read -r place; do umount "$place"; done
   rm -rf --one-file-system "$work"
 }
@@ -30,7 +30,7 @@ base=${BASE:-$work/base}
   debootstrap --variant=minbase trixie "$base" >"$work/debootstrap.log" 2>&1 || { tail "$work/debootstrap.log"; exit 1; }
 }
 
-# One instruction a line, without comments; lines that go on are joined.
+# The Dockerfile with one instruction per line: comments are removed, and continuation lines are joined.
 steps=$(awk '/^[[:space:]]*#/ || /^[[:space:]]*$/ { next }
   { line = line $0; if (sub(/\\$/, "", line)) next; print line; line = "" }' "$file")
 words_of() { tr -d '[]",' <<<"$1"; } # ["a", "b"] as words.
@@ -44,7 +44,7 @@ mount_into() {
 in_root() { # COMMAND, as a RUN line is run.
   local settings=(PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root DEBIAN_FRONTEND=noninteractive)
   for name in "${!environment[@]}"; do settings+=("$name=${environment[$name]}"); done
-  # The authorities that this machine trusts, where a network has one of its own.
+  # Use this machine's CA certificates, in case the network has a private CA.
   if [ -s "${NODE_EXTRA_CA_CERTS:-}" ] && [ "$is_alpine" = no ]; then
     cp "$NODE_EXTRA_CA_CERTS" "$root/tmp/authorities.pem"
     settings+=(NODE_EXTRA_CA_CERTS=/tmp/authorities.pem)
@@ -97,9 +97,9 @@ while read -r step rest; do
     to=${words[-1]}
     case $to in /*) to=$root$to ;; *) to=$root$directory/$to ;; esac
     for word in "${words[@]:0:${#words[@]}-1}"; do
-      # What .dockerignore keeps out cannot be copied either.
+      # As in Docker, files that .dockerignore excludes cannot be copied.
       if [ "$from" = "$repository" ] && ! grep -qxF "!$word" .dockerignore; then echo "$word is kept out by .dockerignore"; exit 1; fi
-      # A folder's content, not the folder, as Docker has it; nothing that is not in the repository.
+      # Like Docker, copy a folder's content, not the folder. Copy only files of the repository.
       if [ -d "$from/$word" ]; then mkdir -p "$to" && git ls-files -z "$word" | (cd "$from/$word" && sed -z "s#^$word/##" | xargs -0 cp --parents -t "$to")
       else cp "$from/${word#/}" "$to"; fi
     done
@@ -126,7 +126,7 @@ mkdir -p "$work/volume" "$root/dev/shm"
 umount "$root/proc"
 settings=(PATH=/usr/local/bin:/usr/bin:/bin)
 for name in "${!environment[@]}"; do settings+=("$name=${environment[$name]}"); done
-# A process as the image says that it is started.
+# Starts a process as the image specifies.
 contained() {
   exec setpriv --no-new-privs env -i "${settings[@]}" /usr/sbin/chroot --groups= --userspec="$owner" "$root" "$@"
 }

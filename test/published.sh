@@ -1,10 +1,10 @@
 #!/bin/sh
-# Pastes the published examples of the API, as they are written, into a shell beside one new node, and shows for each what was
-# promised and what came. Needs curl and jq.
+# Runs the published examples of the API unchanged against a new node, and prints the expected and the actual
+# reply of each. Needs curl and jq.
 #
 #   ./ayder --port 1109 --data "$(mktemp -d)" &  test/published.sh
 #
-# PORT names another port. Ends with the number of examples that broke their promise.
+# PORT selects another port. Exits with the number of failed examples.
 PORT=${PORT:-1109}
 failed=0
 

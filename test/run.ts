@@ -1,4 +1,4 @@
-// Runs all tests, several files at the same time, and says at the end what was missing for the skipped tests. Arguments are
+// Runs all tests, several files in parallel, and finally lists the missing prerequisites of skipped tests. Arguments are
 // options of `bun test`.
 
 import { readFileSync, writeFileSync } from "node:fs";

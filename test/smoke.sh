@@ -1,12 +1,12 @@
 #!/bin/sh
-# The reproducible smoke test: holds a running node, or a cluster, to its promises with curl and jq alone.
+# The reproducible smoke test: checks the guarantees of a running node or cluster with curl and jq alone.
 #
 #   test/smoke.sh [BASE] [TOKEN]                           a node that runs: http://localhost:1109 and dev
 #   START='./ayder --port 1109 --data d' test/smoke.sh     starts one, kills it with SIGKILL in the middle of writes, stops it
-#   RESTART='docker restart -s KILL ayder' test/smoke.sh   kills and starts a node in your way
+#   RESTART='docker restart -s KILL ayder' test/smoke.sh   kills and restarts a node with your command
 #
-# ROUNDS kills (3), RECORDS of the longest list (200), WAIT_S for what takes its time (60), CALL_S for one call (30).
-# Topics and keys have names of this run, so it runs as often as you like; what it made goes away at the end.
+# ROUNDS: kills (3). RECORDS: length of the longest list (200). Timeouts: WAIT_S per wait (60), CALL_S per request (30).
+# Each run uses its own names for topics and keys, and deletes its data at the end, so you can repeat it.
 set -u
 BASE=${1:-${BASE:-http://localhost:1109}} TOKEN=${2:-${TOKEN:-dev}}
 START=${START:-} RESTART=${RESTART:-}
@@ -30,7 +30,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-# One call: sets $status and $body. What runs beside the others has a $slot of its own.
+# Sends one request and sets $status and $body. Each concurrent caller has its own $slot.
 ask() {
   method=$1 path=$2
   shift 2
@@ -48,7 +48,7 @@ result() { # NAME PASSED DETAIL
     echo "FAIL  $1: $(printf '%.400s' "$3")"
   fi
 }
-# Holds the last reply to a status and a condition.
+# Checks the last reply against a status and a condition.
 expect() { # NAME STATUS CONDITION [jq arguments]
   name=$1 wanted=$2 condition=$3
   shift 3
@@ -62,7 +62,7 @@ same() { # NAME WANTED GOT
 refused() { # NAME STATUS CODE [CONDITION]
   expect "$1" "$2" ".ok == false and .error == \"$3\" and (.message | type) == \"string\" and (.docs | test(\"^https?://\")) and (${4:-true})"
 }
-# Asks until the condition holds, $WAIT_S at most.
+# Repeats a request until the condition holds, for at most $WAIT_S seconds.
 until_holds() { # CONDITION METHOD PATH...
   condition=$1
   shift
@@ -110,7 +110,7 @@ ready 'the node is ready'
 ask GET /health
 expect 'health says so' 200 '.ok == true'
 
-# Errors have one shape.
+# All error replies have the same format.
 status=$(curl -sS -o "$work/main" -w '%{http_code}' "$BASE/broker/topics" 2>/dev/null) || status=000
 body=$(cat "$work/main")
 refused 'no token is unauthorized' 401 unauthorized
@@ -166,7 +166,7 @@ read_from bytes 0 '&encoding=b64'
 expect 'bytes, keys and lines are kept' 200 \
   '[.messages[].value_b64] == ["AAENCv/+Ilw=", "YWxwaGE=", "eyJuIjogMX0="] and .messages[0].key_b64 == "ay8x"'
 
-# No duplicates with a key, also when it is sent many times at once.
+# An idempotency key prevents duplicates, even if the request is sent many times at once.
 topic keyed
 post "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=one" first
 expect 'a first write with a key is none' 200 '.offset == 0 and .duplicate == false'
@@ -183,7 +183,7 @@ same 'one of eight at once writes, the others are duplicates' '1 7 1' \
   "$(cat "$work"/same.[0-8] | jq -rs '"\(map(select(.duplicate == false)) | length) \(map(select(.duplicate)) | length) \(map(.offset) | unique | length)"')"
 read_from keyed 0; expect 'each key has one record' 200 '[.messages[].value] == ["first", "second"]'
 
-# Many writers: every record once, dense.
+# Concurrent writers: every record is stored once, and offsets have no gaps.
 topic many 1; sent=
 for writer in 1 2 3 4; do
   (
@@ -315,13 +315,13 @@ expect 'a rocket record is nowhere but in memory, and says so' 200 \
 rocket=$(printf '%s' "$body" | jq -r .offset)
 read_from rocket 0; expect 'and can be read' 200 '.messages[0].value == "quick"'
 
-# The node tells of itself.
+# Routes that describe the node itself.
 ask GET /openapi.json; expect 'the OpenAPI document is served' 200 '.paths["/broker/commit"].post'
 ask GET /metrics; result 'metrics are served' "$(grep -q '^# TYPE ' "$work/main" && echo yes)" "$status"
 ask GET /ha/membership; expect 'the membership is told' 200 '.membership.node_count >= 1'
 
-# SIGKILL in the middle of writes. Writers with a key repeat until they are answered: each record exactly once, in order.
-# One without keys never repeats: what was acknowledged is there once, what was not may be there once.
+# SIGKILL during writes. Writers with idempotency keys retry until they get a reply: each record exactly once, in order.
+# A writer without keys never retries: acknowledged records exist exactly once, the others at most once.
 keep_writing() { # WRITER
   i=0
   while [ ! -e "$work/stop" ]; do
@@ -370,7 +370,7 @@ if [ -n "$START$RESTART" ]; then
     while [ "$(lines "$work/acked.a")" -lt $((before + 20)) ] && [ $tries -gt 0 ]; do tries=$((tries - 1)); sleep 0.2; done
     kill_and_start
     ready "round $round: ready after SIGKILL"
-    # In a cluster the node may be ready and the others still elect.
+    # In a cluster the node may be ready while the others are still electing a leader.
     until_holds '.ok == true' POST "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=one" -d first
     expect "round $round: an old key is still a duplicate" 200 '.offset == 0 and .duplicate == true'
     round=$((round + 1))

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Starts each binary of dist/ as its own kind of machine would, and holds it to a short end-to-end check over HTTP: start,
+# Starts each binary of dist/ as on its target platform, and runs a short end-to-end check over HTTP: start,
 # write, read, SIGKILL, start again, read again; then test/smoke.sh.
 #
 #   test/targets.sh [TARGET...]      linux-x64 linux-x64-musl linux-arm64 linux-arm64-musl; left out: those in dist/
 #
 # On Debian, x64. The musl binary runs under Debian's musl loader, arm64 ones under qemu-user, which has no io_uring: there
-# the node must say so and write through its worker. What this machine lacks is said, and that target skipped.
+# the node must report that and write through its worker thread. Targets whose tools are missing are listed and skipped.
 # SMOKE=0 leaves test/smoke.sh out; SECONDS_MAX (120) bounds it.
 set -u
 cd "$(dirname "$0")/.." || exit 1
@@ -21,7 +21,7 @@ trap leave EXIT
 trap 'exit 130' INT TERM
 command -v curl >/dev/null || { echo "Cannot run without curl" >&2; exit 2; }
 
-# How a target is run here: sets $run, or says in $lacking what is missing.
+# Sets $run to the command that runs a target on this machine, or $lacking to the missing tools.
 way_of() {
   lacking='' run=$PWD/dist/ayder-$1
   [ -x "$run" ] || { lacking="it is not built: bun build.ts --target $1"; return; }

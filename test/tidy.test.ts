@@ -1,25 +1,25 @@
-// Prose and structure checked like code: services, arrows, purity, head comments, docstrings, paths in documents, names.
+// Checks the project's structure: imports between modules, purity, file comments, docstrings, paths in documents, file names.
 
 import { describe, expect, test } from "bun:test";
 import { dirname, join, normalize } from "node:path";
 import ts from "typescript5";
 import { ERROR_CODES } from "../src/model/errors.ts";
 
-/** Rings 1 and 2: no clock, no chance, no I/O, no waiting. */
+/** Modules of layers 1 and 2, which must not read a clock, use random numbers, do I/O or wait. */
 const PURE_MODULES = ["raft", "topics", "kv", "streams", "log", "replica", "broker", "node"];
-/** Reads may wait (STYLE.md). */
+/** The folder that reads records from the disk, and is therefore exempt from the purity rule (ARCHITECTURE.md). */
 const MAY_WAIT = "log/read/";
 const IMPURE =
   /\bDate\.now\(|\bMath\.random\(|\bperformance\.|\bsetTimeout\b|\bsetInterval\b|\basync\b|\bawait\b|\bBun\.|\bprocess\.|"node:|"bun[":]/;
 
-/** Services whose thresholds the simulators draw: each is a field of `tuning.ts`. */
+/** Modules whose thresholds the simulators randomise. Each threshold must be a field of the module's `tuning.ts`. */
 const TUNED_MODULES = ["raft", "topics", "kv", "log", "replica", "broker"];
 const THRESHOLD =
   /^(?:export )?const ([A-Z][A-Z0-9_]*_(?:MAX|MIN|MS|BYTES|SHARE|KEPT|INTERVAL|PER_[A-Z]+)) = /gm;
-/** What something takes in a file, a message or a slot of memory is no threshold. */
+/** Matches constants for fixed sizes in a file, message or memory layout. These are not tunable thresholds. */
 const LAYOUT =
   /(?:CONTROL|HEAD|HEADER|FRAME|FIXED|SLOT|DIRECTORY|POINT|BLOCK|PADDING|RESERVED|OVERHEAD|OUTCOME|REMEMBERED|COMMITTED)_BYTES$/;
-/** Numbers that files and messages rely on, or in which whole files are read and written; none makes anything begin. */
+/** Constants allowed outside `tuning.ts`: limits of file and message formats, and I/O sizes. None triggers any work. */
 const FORMAT_LIMITS = [
   "broker/key-values.ts: EMPTY_NAMESPACE_BYTES",
   "broker/rocket/page.ts: MARK_BYTES",
@@ -58,7 +58,7 @@ const tracked = Bun.spawnSync(["git", "ls-files", "--cached", "--others", "--exc
   .split("\n")
   .filter((path) => path !== "");
 const textOf = (path: string): Promise<string> => Bun.file(path).text();
-/** Source without comments, so that a rule may be named where it is explained. */
+/** Strips comments from source code, so that comments may mention forbidden constructs. */
 const codeOf = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/.*$/gm, "$1");
 
@@ -163,7 +163,7 @@ describe("files", () => {
     expect(wrong).toEqual([]);
   });
 
-  // The linter does not count comments and parameters.
+  // The linter's own limit for function length ignores comments and parameters.
   test("no function has more than 100 lines, and no constructor more than 60", async () => {
     const long: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
@@ -191,7 +191,7 @@ describe("files", () => {
   });
 
   test("nothing that is promised is left open", async () => {
-    // Spelled in parts, or this line would find itself.
+    // The forbidden words are split, so that the test does not match its own source.
     const marks = new RegExp(`\\b(${["TO" + "DO", "FIX" + "ME", "XX" + "X"].join("|")})\\b`);
     const wrong: string[] = [];
     for (const file of tracked.filter((path) => /\.(ts|md|sh|json)$|^Dockerfile/.test(path))) {

@@ -105,7 +105,7 @@ async function main(): Promise<void> {
     ...contenders(REFERENCE, reference, work),
     ...(ayder === undefined ? [] : contenders("ayder", ayder, work)),
   ]);
-  // Ignore the first slice of each server, in which the JIT compiler has not compiled the code yet.
+  // Discard the first measurement of each server: the JIT compiler is still warming up.
   for (const contender of all) await contender.slice();
   const slices = await runRounds(all, Number(values.rounds));
   const table = standings(all, slices);

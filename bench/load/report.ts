@@ -23,7 +23,7 @@ export interface Circumstances {
   readonly loadBefore: number;
 }
 
-/** Collects the circumstances of a run. @param directory Where the servers keep their data. */
+/** Describes the machine, software and command of this run. @param directory Where the servers keep their data. */
 export async function circumstances(directory: string): Promise<Circumstances> {
   const said = async (...command: string[]): Promise<string> => {
     const child = Bun.spawnSync(command, {

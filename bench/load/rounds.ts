@@ -4,7 +4,7 @@
 import type { CpuFigures, LoadResult } from "../../src/load/mod.ts";
 import { median, milliseconds } from "./report.ts";
 
-/** The required figures of a slice. A `LoadResult` contains them. */
+/** The figures that each measurement interval (slice) must report. A `LoadResult` contains them. */
 export interface Slice {
   readonly repliesPerSecond: number;
   readonly errors: number;
@@ -66,7 +66,7 @@ export async function runRounds<S extends Slice>(
   return slices;
 }
 
-/** Summarises the slices of each contender. */
+/** Summarises the measurements of each server over all rounds. */
 export function standings<S extends Slice>(
   contenders: readonly Contender<S>[],
   slices: ReadonlyMap<string, readonly S[]>,
@@ -106,7 +106,7 @@ export const STANDING_HEADER = [
   "cpu ratio",
 ] as const;
 
-/** Formats a standing as a table row. */
+/** Formats the summary of one server as a table row. */
 export const standingRow = (standing: Standing): string[] => [
   standing.name,
   standing.medianPerSecond.toLocaleString("en-US"),

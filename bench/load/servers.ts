@@ -40,7 +40,7 @@ export function freePort(): number {
   return port;
 }
 
-// The default is the temporary directory. It must be on a real disk: in tmpfs, a sync costs nothing.
+// The data directory must be on a real disk: in tmpfs, a sync costs nothing.
 const { BENCH_DIR = tmpdir() } = process.env;
 
 /** Where the servers keep their data: `BENCH_DIR`, or the temporary directory. */
@@ -59,7 +59,7 @@ export async function startProcess(options: {
   readonly environment?: Readonly<Record<string, string>>;
   readonly directory: string;
   readonly isReady: () => Promise<boolean>;
-  /** Default: 20 seconds. */
+  /** Longest wait for the server to become ready. Default: 20 seconds. */
   readonly readyMsMax?: number;
 }): Promise<{ readonly pid: number } & AsyncDisposable> {
   const { command, directory } = options;
@@ -131,7 +131,7 @@ export function startAyder(
   return startHttp("ayder", directory, command, port, environment);
 }
 
-/** The start time of a node, and its memory after that. */
+/** How long a node took to start, and its memory use afterwards. */
 export interface TimedStart {
   readonly readyMs: number;
   readonly residentMiB: number;

@@ -10,7 +10,7 @@ export interface Parts {
 
 const NO_PARTS: Parts = { queue: 0, server: 0, syncWait: 0 };
 
-/** Reads the parts from the last fields of a reply. @returns zeros if the reply does not contain them. */
+/** Parses the timings in the last fields of a reply. @returns zeros if the reply has none. */
 export function readParts(ending: string): Parts {
   const at = ending.lastIndexOf(',"queue_us":');
   if (at < 0) return NO_PARTS;
@@ -104,13 +104,13 @@ export class Pauses {
 
 /** The observed pauses of all components. */
 export interface Seen {
-  /** The processors ran at a fraction of their speed. */
+  /** Periods in which the processors ran at a fraction of their speed. */
   readonly slowdowns: Pauses;
   /** Pauses of the node's garbage collector. */
   readonly collections: Pauses;
-  /** The node's main thread waited for a processor. */
+  /** Periods in which the node's main thread waited for a processor. */
   readonly waits: Pauses;
-  /** The load generator was late for its own timer. */
+  /** Periods in which the load generator was late for its own timer. */
   readonly stalls: Pauses;
 }
 
@@ -136,7 +136,7 @@ export interface Episode {
   readonly writes: number;
   /** The highest latency, from the intended send time. */
   readonly worstMs: number;
-  /** The reply with the longest time since its actual send: this time, and the parts of it that each component used. */
+  /** The highest latency from the actual send time. The following fields break this latency down by component. */
   readonly serviceMs: number;
   readonly syncMs: number;
   readonly queueMs: number;
@@ -178,8 +178,8 @@ export function episodesOf(replies: readonly SlowReply[], seen: Seen, gapMs: num
 }
 
 /**
- * Returns the component that used at least half of the time. If there are several, the first one here is the cause of
- * the others.
+ * Returns the component that caused at least half of a reply's latency. If several did, the one that is checked first is the
+ * root cause.
  */
 function causeOf(
   found: Omit<Episode, "cause" | "fromMs" | "writes" | "worstMs">,

@@ -5,7 +5,7 @@ import type { Remembered } from "../../src/model/command-codec.ts";
 import { KeyWindow } from "../../src/topics/mod.ts";
 import { TOPICS_TUNING } from "../../src/topics/tuning.ts";
 
-/** Adds keys to a window, finds them again, and runs the garbage collector. */
+/** Adds idempotency keys to the deduplication window, looks them up, and runs the garbage collector. */
 export async function run({ size }: { size: "tiny" | "real" }) {
   const count = size === "tiny" ? 1000 : 1_000_000;
   const window = new KeyWindow(TOPICS_TUNING);

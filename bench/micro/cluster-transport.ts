@@ -19,7 +19,7 @@ const COUNTS = {
   real: { large: 1500, small: 200_000, trips: 5000 },
 } as const;
 
-/** Measures all four variants. */
+/** Measures plain frames, authenticated frames, and the transports with a shared secret and with TLS. */
 export async function run(options: { readonly size: MicroSize }): Promise<MicroResult> {
   const counts = COUNTS[options.size];
   const figures: Record<string, number> = {};

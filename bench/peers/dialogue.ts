@@ -28,7 +28,7 @@ export class Wire implements SocketUser {
   readonly #outbox = new Outbox();
   #arrived: Uint8Array = new Uint8Array(0);
   #wanted: { resolve: (bytes: Uint8Array) => void; reject: (error: Error) => void } | undefined;
-  /** If set, it receives all further bytes instead of `next`. */
+  /** If set, this callback receives all further bytes, and `next` receives none. */
   listener: ((bytes: Uint8Array) => void) | undefined;
 
   static async open(port: number): Promise<Wire> {
@@ -92,7 +92,7 @@ export class Wire implements SocketUser {
 
 /** Receives the events of a connection. */
 export interface Follower {
-  /** New replies have arrived. */
+  /** Called when replies have arrived, with their number. */
   replied(replies: number): void;
   /** All replies to a request have arrived. @param sent Time of the request. @param now Time of the last reply. */
   answered(sent: number, now: number): void;

@@ -160,8 +160,8 @@ function dialogue(port: number, { records, valueBytes }: PeerWork): Dialogue {
 }
 
 /**
- * Counts acknowledgements. Each has a line with the subject and a line with JSON. The server sends nothing else in a
- * slice.
+ * Counts acknowledgements. Each has a line with the subject and a line with JSON. The server sends nothing else during a
+ * measurement.
  */
 class AckReader implements ReplyReader {
   errors = 0;

@@ -13,7 +13,7 @@ export interface PeerWork {
   readonly warmupMs: number;
 }
 
-/** Result of one slice. */
+/** Result of one measurement interval. */
 export interface PeerSlice {
   readonly repliesPerSecond: number;
   readonly recordsPerSecond: number;
@@ -27,7 +27,7 @@ export interface PeerSlice {
 
 /** A protocol or API for writes to a running system. A system can have several. */
 export interface PeerWay {
-  /** Name of its row in the results. */
+  /** Name of the protocol's row in the results table. */
   readonly name: string;
   /** Whether a request can contain several records. */
   readonly takesBatches: boolean;

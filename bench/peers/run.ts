@@ -150,7 +150,7 @@ async function measure(section: Section): Promise<object> {
       .filter(({ takesBatches }) => section.records === 1 || takesBatches)
       .map(({ name, slice }): Contender<PeerSlice> => ({ name, slice: () => slice(work) })),
   );
-  // Ignore the first slice of each contender, in which the JIT compiler has not compiled the code yet.
+  // Discard the first measurement of each system: the JIT compiler is still warming up.
   for (const contender of contenders) await contender.slice();
   const slices = await runRounds(contenders, Number(values.rounds));
   const table = contenders

@@ -1,5 +1,5 @@
-// Measures one slice of the load on a system, over its own protocol or over HTTP. Includes the processor time of all
-// its processes.
+// Measures a system under load for one short interval (a slice), over its own protocol or over HTTP. Includes the processor
+// time of all its processes.
 
 import {
   type CpuFigures,
@@ -42,7 +42,7 @@ function figures(
   };
 }
 
-/** Keeps `work.inFlight` connections busy, each with its own dialogue. Rejects if a reply contains an error. */
+/** Keeps `work.inFlight` connections busy, each with its own session. Rejects if a reply contains an error. */
 export async function dialogueSlice(
   dialogue: () => Dialogue,
   pids: readonly number[],
@@ -53,8 +53,8 @@ export async function dialogueSlice(
   let requests = 0;
   let records = 0;
   const follower: Follower = {
-    // Count single replies and not batches. Systems without batches get a thousand requests for one, which can take
-    // longer than a slice.
+    // Count replies, not batches. A system without batches gets a thousand requests per batch, which can take longer than
+    // the measurement.
     replied: (replies) => {
       if (isOpen) records += replies;
     },
@@ -96,7 +96,7 @@ export async function dialogueSlice(
 /** Maximum number of HTTP/2 connections. Clients usually send many requests over few connections. */
 const HTTP2_CONNECTIONS = 8;
 
-/** Measures one slice over HTTP. */
+/** Measures a system over HTTP for one interval. */
 export async function httpSlice(
   target: { readonly url: string; readonly protocol: "http1" | "http2"; readonly work: Work },
   pids: readonly number[],

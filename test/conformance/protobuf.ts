@@ -22,7 +22,7 @@ const registries = [
   await load("google/protobuf/test_messages_proto3.proto"),
 ];
 
-/** Returns JSON like query rows: field names of the file, 64-bit integers as numbers. Tests of these two then fail. */
+/** Prints JSON as in query results: `.proto` field names, 64-bit integers as numbers. Conformance tests of both then fail. */
 const isShown = process.argv.includes("--as-rows");
 const viewer = new MessageViewer(protocol);
 

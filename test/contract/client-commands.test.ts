@@ -1,4 +1,4 @@
-// The commands that use a running node: what they print for programs and for people, and the request that each stands for.
+// The CLI commands that talk to a running node: their machine-readable and human-readable output, and their HTTP requests.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -182,7 +182,7 @@ test("a queue runs a command for each message, and repeats those that fail", asy
     attempt: 1,
     reason: "exit status 3: broken",
   });
-  // The second attempt is due after a second.
+  // The failed job is retried after a second, so it may be either delayed or ready.
   const [{ ready, delayed, dead }] = linesOf(await run("ayder queue show jobs g"));
   expect([ready + delayed, dead]).toEqual([1, 0]);
   const { code, complaints } = await shell(node.url, "ayder queue work jobs g --until-empty");

@@ -1,4 +1,4 @@
-// The programs of the page "Clients in your language": each goes on after the node was killed, and processes every record.
+// The sample programs of "Clients in your language": each must survive a kill of the node and process every record.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ interface Language {
   readonly file: string;
   readonly command: readonly string[];
   readonly isInstalled: () => boolean;
-  /** Writes the records, says so after the first half, and ends when it has processed all of them. */
+  /** Code that writes the records, prints a line after the first half, and exits when it has processed all of them. */
   readonly main: string;
 }
 

@@ -96,7 +96,7 @@ test("ayder version --verbose names the disk backend of this machine and the rea
   expect(["uring", "worker"]).toContain(String(json["disk"]));
   for (const field of ["version", "commit", "target", "kernel", "disk_reason", "liburing"])
     expect(String(json[field])).not.toBe("");
-  // The fields must agree, whichever backend this is.
+  // `disk` and `io_uring` must agree, whichever disk backend this machine uses.
   expect(json["disk"] === "uring").toBe(json["io_uring"] === true);
 });
 

@@ -159,7 +159,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       await cluster.ready();
       const leader = await cluster.leader();
       const look = async (page: Page): Promise<void> => {
-        // The console enters the publicly known token of a cluster on loopback by itself.
+        // On loopback, the console fills in the default token automatically.
         await page.getByText(`${leader.id} leads 3 nodes`).waitFor();
         const follower = cluster.node(leader.number === 0 ? 1 : 0);
         await follower.kill();

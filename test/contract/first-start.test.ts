@@ -1,4 +1,4 @@
-// What a node prints at its start: for people on a terminal, and for programs elsewhere.
+// The startup output of a node: human-readable on a terminal, machine-readable otherwise.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -6,7 +6,7 @@ import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { program } from "../support/process/node.ts";
 
-/** Runs a node on a terminal until it ends, or until its output contains `wanted` and `use` is done with it. */
+/** Runs a node on a terminal until it exits, or until its output contains `wanted` and `use` has returned. */
 async function onTerminal(
   args: string,
   env: Record<string, string> = {},

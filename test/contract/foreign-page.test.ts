@@ -20,7 +20,7 @@ test.if(hasTools("chromium"))(
         "--no-sandbox",
         "--disable-gpu",
         "--host-resolver-rules=MAP page.example 127.0.0.1",
-        // Newer browsers ask the user for permission first. The node must not depend on this.
+        // Newer browsers ask the user before a page may access the local network. The node must not rely on that prompt.
         "--disable-features=LocalNetworkAccessChecks,BlockInsecurePrivateNetworkRequests",
       ],
     });
@@ -30,7 +30,7 @@ test.if(hasTools("chromium"))(
       const ask = async (name: string): Promise<unknown> => {
         const page = await browser.newPage();
         const address = `http://${name}:${port}/`;
-        // The page that its own server delivered before the rebinding.
+        // Simulates the page as the attacker's server delivered it before the DNS rebinding.
         await page.route(address, (route) =>
           route.fulfill({ contentType: "text/html", body: "<title>A page</title>" }),
         );

@@ -9,7 +9,7 @@ import { startNode } from "../support/process/node.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 
-/** The part of an operation that the test reads. */
+/** The fields of an OpenAPI operation that the test reads. */
 interface Operation {
   readonly requestBody?: {
     readonly content: Record<string, { readonly example?: unknown }>;
@@ -42,7 +42,7 @@ async function typesOf(document: Document): Promise<string> {
   return astToString(await generate(JSON.stringify(document)));
 }
 
-/** Goes on where the example of the documentation ends. */
+/** Code that continues the example of the documentation. */
 const PROGRAM = `
 const path = { topic: "t" };
 await client.POST("/broker/topics", { body: { name: "t", partitions: 1 } });

@@ -1,4 +1,4 @@
-// The Kubernetes manifest: it has the fields that Kubernetes knows, its parts find each other, and its settings form a cluster.
+// The Kubernetes manifest: its fields are valid, its resources refer to each other correctly, and its settings form a cluster.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ const nodes = find<StatefulSet>("StatefulSet", "ayder").spec;
 const container = nodes?.template.spec?.containers[0];
 
 test("every field has the name and the type that Kubernetes publishes", async () => {
-  // Types refuse unknown fields only in literals.
+  // TypeScript rejects unknown fields only in object literals.
   const literals = parts.map(
     (part) =>
       `import type { ${part.kind} } from "kubernetes-types/${part.apiVersion === "v1" ? "core/v1" : part.apiVersion}";

@@ -219,7 +219,7 @@ async function runOnNewNode(examples: readonly Example[]): Promise<void> {
       method,
       headers: {
         authorization: "Bearer dev",
-        // `curl -d` sends this type for every body.
+        // `curl -d` sends this content type for every body.
         ...(body !== undefined && { "content-type": "application/x-www-form-urlencoded" }),
       },
       ...(body !== undefined && { body }),

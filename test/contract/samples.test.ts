@@ -51,7 +51,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/operating/tls.md", "openssl", "test/support/certificates/authority.ts runs the commands"],
   ["docs/operating/tls.md", "ayder backup https:", WITH_SETUP],
 ];
-/** A line of a block that shows no command. */
+/** Matches a line that starts with a shell command. Plain text blocks must not contain one. */
 const COMMAND =
   /^(?:\w+=\S+ )*(?:\.\/|test\/)?(?:ayder|apt|bash|bun|curl|docker|kill|kubectl|npm|npx|sh|smoke\.sh|systemctl)\b/m;
 const HOW_TO = "docs/how-to.md";
@@ -164,7 +164,7 @@ describe("documents", () => {
   }
 });
 
-/** Number of tasks that a run tries. */
+/** Number of tasks from docs/how-to.md that a test run tries. */
 const TASKS = Number(process.env["TASKS"] ?? 10);
 const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 
@@ -177,7 +177,7 @@ describe(`tasks (SEED=${SEED})`, async () => {
   for (const { title, samples } of shuffled(new Prng(SEED), tasks).slice(0, TASKS))
     test(`${title}: works on a new node`, async () => {
       const printed = await check([...needed, ...samples]);
-      // Nothing but a command that writes to a file is silent.
+      // Every command must print something, unless its output is redirected to a file.
       if (!samples.at(-1)?.script.includes(" > ")) expect(printed.at(-1)).not.toBe("");
     }, 120_000);
 });

@@ -1,4 +1,4 @@
-// A node reports its start to systemd: in the moment of the report it answers requests.
+// A node notifies systemd that it has started. From that moment on, the node must answer requests.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";

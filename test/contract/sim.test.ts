@@ -5,7 +5,7 @@ import { startHttpNode } from "../support/sim/http-node.ts";
 
 contractSuite("HTTP on a simulated disk", startHttpNode);
 
-// The same tests, but every read returns a promise, like a read from the disk.
+// Runs the API tests again with every read returning a promise, like a read from the disk.
 contractSuite("HTTP on a simulated disk with slow reads", async (settings) => {
   const node = await startHttpNode(settings);
   const read = node.broker.read.bind(node.broker);

@@ -10,7 +10,7 @@ import { startNode } from "../support/process/node.ts";
 const RECORDS = 20_000;
 const PARTITIONS = 4;
 
-/** The same questions for DuckDB, by their first words. */
+/** The example queries of the SQL page in DuckDB's dialect, keyed by the first words of their question. */
 const FOR_DUCKDB: Readonly<Record<string, string>> = {
   "How many events per minute":
     "select strftime(make_timestamp(\"at\" * 1000), '%H:%M'), count(*) from visits group by 1 order by 1",
@@ -50,7 +50,7 @@ function eventOf(i: number): object {
   };
 }
 
-/** The questions of the page, with their statements. */
+/** The example questions of docs/concepts/sql.md, with their SQL statements. */
 async function questions(): Promise<readonly (readonly [string, string])[]> {
   const page = await Bun.file("docs/concepts/sql.md").text();
   const plain = [...page.matchAll(/^(\w[^\n]*\?)[^\n?]*\n\n```sh\nsql "([^"]*)"\n```$/gm)];

@@ -37,7 +37,7 @@ const TOPIC = "kept";
 const DAMAGED = 12;
 const WRONG_ARGUMENTS = 64;
 
-/** Writes, commits and changes topics until it is told to stop. Keeps what was acknowledged, by value. */
+/** A client that writes, commits and changes topics until it is stopped. Tracks acknowledged records by value. */
 class Busy {
   readonly stored = new Map<string, number>();
   committed = -1;
@@ -81,11 +81,11 @@ class Busy {
   }
 }
 
-/** The name of a node's log, as replies to consumers say it. */
+/** The id of a node's log, as reported in replies to consumers. */
 const logOf = async (url: string): Promise<string | null> =>
   (await call(url, `/broker/consume/${TOPIC}/r/0?limit=1`)).headers.get("ayder-log-id");
 
-/** Values of all records that can be read: behind damaged ones it goes on where the node says. */
+/** Values of all readable records. After damaged records, continues at the offset that the node suggests. */
 async function readWhole(url: string): Promise<readonly string[]> {
   const values: string[] = [];
   for (let offset = 0; ; ) {
@@ -195,7 +195,7 @@ test(
     expect(made.code, made.text).toBe(0);
     await using other = await startNode({ dataDir: directory, env });
     expect(await hashOf(other.url)).toBe(taken.json.state_hash as string);
-    // Whoever saved offsets beyond the backup can notice it.
+    // The restored log has a new id, so consumers that saved offsets beyond the backup can detect the restore.
     expect(await logOf(other.url)).not.toBe(log);
     await expectKept(other.url, TOPIC, stored);
     await other.kill("SIGKILL");
@@ -270,7 +270,7 @@ test(
       const restored = await run("restore", partial, rest, "--json");
       expect(restored.code, restored.text).toBe(0);
       expect(restored.json.missing).toEqual(saved.json.missing);
-      // Every record that is whole is there; a reader that meets damage goes on a little behind it, as at the source.
+      // All intact records are restored. As on the original node, a consumer resumes slightly after the damaged ones.
       const exported = await run("export", "--data", rest);
       expect(exported.text.match(/"value"/g)?.length).toBe(stored.size - lost);
       await using other = await startNode({ dataDir: rest, env: SMALL_SEGMENTS });
@@ -304,7 +304,7 @@ test(
       await createTopic(node.url, TOPIC, 1);
       for (let i = 0; i < 60; i++)
         await produce(node.url, { topic: TOPIC, partition: 0 }, `${i}`.padEnd(50_000, "."));
-      // A link where the file is written first is not followed, and a mode that somebody chose is not kept.
+      // The backup must not follow a symlink at its `.partial` path, nor keep the permissions of an existing file there.
       const victim = join(path, "victim");
       writeFileSync(victim, "untouched");
       symlinkSync(victim, `${file}.partial`);
@@ -346,7 +346,7 @@ test(
     expect((await run("restore", file, join(path, "other"))).code).toBe(10);
     expect(readdirSync(join(path, "other"))).toEqual(["mine"]);
     expect((await run("restore", file)).code).toBe(WRONG_ARGUMENTS);
-    // The root of an ext4 volume has it. It is not the node's, and stays.
+    // The root of an ext4 volume contains `lost+found`. A restore must leave that directory alone.
     mkdirSync(join(directory, "lost+found"), { recursive: true });
     expect((await run("restore", file, directory)).code).toBe(0);
     expect(readdirSync(directory)).toContain("lost+found");
@@ -399,7 +399,7 @@ test(
     const busy = new Busy(leader.url, 20_000);
     await Bun.sleep(1500);
     const before = new Map(busy.stored);
-    // What a follower has applied may lag; what it is known to have is in its backup.
+    // A follower may lag. Wait until it has applied the acknowledged writes, so that its backup must contain them.
     const index = (await leader.stateHash())?.index ?? 0;
     await cluster.until(
       "the follower has it",
@@ -429,7 +429,7 @@ test(
         priority: 100,
       };
       expect((await cluster.change("membership/add", body)).status).toBe(200);
-      // Who votes before it has anything is one more to wait for.
+      // Promote the learner only after it has caught up: an empty voter would enlarge the quorum and delay commits.
       await cluster.until(`${node.id} has caught up`, async () => {
         const metrics = await first.haMetrics();
         const lag = metrics.get(`ayder_ha_peer_lag_entries{peer="${node.id}"}`);

@@ -18,7 +18,7 @@ const ATTEMPT_MS_MAX = 2000;
 /** Time between two writes of a client. */
 const PAUSE_MS = 10;
 
-// The test itself accepts any certificate. The measured clients do not.
+// The test's own requests accept any certificate. The measured clients verify certificates.
 const { NODE_TLS_REJECT_UNAUTHORIZED: before = "" } = process.env;
 beforeAll(() => {
   process.env["NODE_TLS_REJECT_UNAUTHORIZED"] = "0";
@@ -90,7 +90,7 @@ class StrictWriter {
 const renewalsOf = (node: ClusterNode): number =>
   node.newLines.filter(({ event }) => event === "certificate_renewed").length;
 
-/** Runs commands and waits until every node reports new files. */
+/** Runs the renewal commands and waits until every node reports that it has loaded the new certificates. */
 async function renew(cluster: Cluster, steps: CertificateSteps, commands: string): Promise<void> {
   const before = cluster.nodes.map(renewalsOf);
   await steps.run(commands);

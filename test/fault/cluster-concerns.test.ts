@@ -107,7 +107,7 @@ const CONFIGURED = [
     oneAway: "200 false",
     twoAway: "504 timeout unknown",
   },
-  // A number below the majority counts as the majority.
+  // A write concern below the majority counts as the majority.
   {
     concern: { RF_HA_WRITE_CONCERN: "2" },
     nodes: 5,

@@ -102,7 +102,7 @@ test("a follower repairs a damaged sealed segment from a peer while it runs", as
 test("a follower with a damaged newest segment has no vote until a peer has repaired it", async () => {
   const { cluster, follower } = await withStoppedFollower();
   await using _ = cluster;
-  // The first of the last five records. The later ones prove that it was durable.
+  // Damage the fifth record from the end. The later writes prove that it was durable, so it is not a torn write.
   const entry = entriesOf(follower).at(-5);
   damage(entry);
 
@@ -159,7 +159,7 @@ test("if all nodes have moved their data away, they form no new cluster, and con
 
   for (const node of cluster.nodes) await node.line("waiting_for_resync");
   for (const node of cluster.nodes) await node.line("peer_lost_data");
-  // This must still hold after a restart.
+  // After a restart, the node must still wait for a re-sync and report that its peers lost data.
   await cluster.node(0).kill("SIGKILL");
   cluster.node(0).start();
   await cluster.node(0).line("waiting_for_resync");

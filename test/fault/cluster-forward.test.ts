@@ -110,7 +110,7 @@ test(`clients behind a load balancer write through ${KILLS} kills of leaders, an
 
   const all = [...statuses, ...pythonStatuses];
   for (const status of all) expect([200, 502, 503, 504]).toContain(status);
-  // Each node answers reads from what it has applied, so the first one may lack the last record for a moment.
+  // Each node serves reads from its applied state, so the first node may lack the last record for a moment.
   await cluster.same();
   const valuesOf = async (partition: number): Promise<readonly string[]> =>
     (await readAll(cluster.node(0).url, TOPIC, partition)).map(({ value }) => value);

@@ -99,7 +99,7 @@ test("a fourth node can join and replace another one while clients write, withou
   await cluster.until("the removed node is not ready", async () => {
     const reply = await leaving.ask("/ready");
     const { reason } = (await reply.json()) as { readonly reason?: string };
-    // A removed node may miss the last message about it. It then learns of its removal when the others refuse it.
+    // A removed node may miss the message about its removal. It then finds out when the other nodes refuse it.
     return reply.status === 503 && reason === "removed";
   });
   const removed = await leaving.haMetrics();

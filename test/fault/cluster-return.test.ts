@@ -1,4 +1,4 @@
-// Nodes that return with all, some or none of their data. Starting them is sufficient.
+// Nodes that rejoin with all, some or none of their data. The operator only has to start them.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync } from "node:fs";
@@ -83,7 +83,7 @@ for (const [how, catchUpBytes, event] of [
     );
     await cluster.same();
     expect(await valuesOf(follower, TOPIC)).toEqual(await valuesOf(leader, TOPIC));
-    // The node votes: with it, the other follower may fail.
+    // The rejoined node is a voter again, so the cluster tolerates the failure of the other follower.
     const other = cluster.nodes.find((node) => node !== leader && node !== follower);
     await other?.kill("SIGKILL");
     expect((await write(leader, TOPIC, "with it")).fields).toMatchObject({ synced: true });
@@ -153,7 +153,7 @@ test("a node that lost its disk forms no second cluster, even as the bootstrap n
   const reply = await send(first, "GET", "/ready");
   expect(reply).toMatchObject({ status: 503, fields: { reason: "waiting_for_peers" } });
 
-  // The third node knows its cluster. It is no majority alone, and the two empty nodes must not make it one.
+  // Only the third node still has its data. It must not form a majority with the two wiped nodes.
   third.start();
   await first.line("joining_cluster");
   await second.line("joining_cluster");

@@ -211,8 +211,8 @@ test(`${NODES} nodes recover from ${ROUNDS} rounds of kills, pauses, partitions 
   await using cluster = await startCluster({
     nodes: NODES,
     network: canCut ? "namespaces" : "loopback",
-    // Small segments, so that little data fills many, and a node without them is re-synced with files. The watch is read
-    // once per round and starts in a kept segment.
+    // Small segments fill quickly, so a lagging node is re-synced with files. Enough segments are kept for the watch of
+    // keys, which resumes once per round.
     env: { ...SMALL_SEGMENTS, RF_HA_CATCH_UP_BYTES: "1048576", RF_SEGMENTS_KEPT: "20" },
   });
   await using load = new ClusterLoad(cluster, {

@@ -12,11 +12,11 @@ import { SMALL_SEGMENTS } from "../support/process/node.ts";
 const TEST_MS_MAX = 300_000;
 setDefaultTimeout(TEST_MS_MAX);
 const TOPIC = "stops";
-/** Number of times that a leader is stopped under load, and longest time to the next write; for idle machines. */
+/** How often a leader is stopped under load, and the time limit for the next write. Tighten both on an idle machine. */
 const STOPS = Number(process.env["STOPS"] ?? 1);
 const NEXT_WRITE_MS_MAX = Number(process.env["NEXT_WRITE_MS"] ?? 8000);
 const TAIL = `GET /broker/tail/${TOPIC}/0?offset=0 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer dev\r\n\r\n`;
-/** A leader within this time cannot come from an election timeout, so leadership was handed over. */
+/** The election timeout. A new leader that appears sooner proves that leadership was handed over. */
 const ELECTION_MS = 3000;
 
 /** Sends a request and reads nothing, so that the server can send only as much as the buffers of the connection hold. */

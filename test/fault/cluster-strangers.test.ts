@@ -19,7 +19,7 @@ setDefaultTimeout(300_000);
 const TOPIC = "strangers";
 const SECRET = "the secret that the nodes have";
 
-/** Connects with the id of another node and the given proof, and sends a later term and entries. */
+/** Impersonates a node with the given credentials, and sends a higher term and log entries. */
 function pretend(
   node: ClusterNode,
   as: ClusterNode,

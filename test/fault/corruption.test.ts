@@ -26,7 +26,7 @@ import { call, createTopic, metrics, produce, readAll } from "../support/process
 setDefaultTimeout(300_000);
 const TOPIC = "damage";
 const RECORDS = 50;
-/** On a busy machine, the node may write its idle frame before it is killed. */
+/** Retry limit: on a busy machine, the node may mark its last write as synced (the idle frame) before it is killed. */
 const PROOF_ATTEMPTS = 20;
 const ENTRY_HEADER_BYTES = 56;
 
@@ -48,8 +48,8 @@ const entriesWithRecords = (
   );
 
 /**
- * Kills a node right after a reply, and repeats this until no frame proves that the last write was synced. The next start
- * must then consider it as in progress.
+ * Kills a node right after a reply, until no later write frame marks the last write as synced. The next start must then
+ * treat that write as possibly torn.
  */
 async function killBeforeProof(dataDir: string): Promise<{
   readonly last: StoredWrite;

@@ -1,4 +1,4 @@
-// The Debian package: Debian's own checks, and its whole life under systemd, from the installation to the purge
+// The Debian package: Debian's own checks, and its life cycle under systemd, from the installation to the purge
 // (test/debian-package.sh).
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
@@ -46,7 +46,7 @@ describe.if(canPackage)("the Debian package", () => {
   test.if(hasTools("systemd-analyze"))("systemd accepts the service", async () => {
     const unit = join(directory, "ayder.service");
     const text = await Bun.file(join(ROOT, "packaging/debian/ayder.service")).text();
-    // The program is not installed here.
+    // The unit file names `/usr/bin/ayder`, which is not installed on the test machine.
     await Bun.write(unit, text.replace("/usr/bin/ayder", EXECUTABLE));
 
     expect(await run("systemd-analyze", "verify", "--man=no", unit)).toEqual({

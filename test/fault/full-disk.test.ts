@@ -205,7 +205,7 @@ test.if(canMount("tmpfs"))(
       fill(path);
       replies = await sendAll(node);
       while (!replies.some(({ status }) => status === 504)) {
-        // The check came first: try again.
+        // The node noticed the full disk before the writes arrived: try again.
         rmSync(join(path, "filler"));
         await waitUntil("writes are taken", () => isTaken(node), ROOM_MS_MAX);
         fill(path);

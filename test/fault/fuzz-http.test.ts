@@ -9,7 +9,7 @@ import { startNode } from "../support/process/node.ts";
 const { FUZZ_REQUESTS = "3000", FUZZ_SEED = "1" } = process.env;
 const REQUESTS = Number(FUZZ_REQUESTS);
 setDefaultTimeout(240_000 + REQUESTS * 20);
-/** Allowed growth while caches fill up. */
+/** Allowed memory growth while caches fill up. */
 const GROWTH_MIB_MAX = 150;
 const DESCRIPTORS_MAX = 20;
 

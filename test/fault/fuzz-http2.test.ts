@@ -10,7 +10,7 @@ import { startNode } from "../support/process/node.ts";
 const { FUZZ_STORIES = "500", FUZZ_SEED = "1" } = process.env;
 const STORIES = Number(FUZZ_STORIES);
 setDefaultTimeout(240_000 + STORIES * 40);
-/** Allowed growth while caches fill up. */
+/** Allowed memory growth while caches fill up. */
 const GROWTH_MIB_MAX = 150;
 /** Peak memory: an unread tail uses 128 KiB, and a connection can have 256 of them. */
 const PEAK_MIB_MAX = 1024;
@@ -31,7 +31,7 @@ test(`${STORIES} invalid and unusual HTTP/2 connections do not harm the node`, a
 
   expect(outcome.faults, `seed ${FUZZ_SEED}`).toEqual([]);
   expect(node.lines.filter(({ event }) => event === "request_failed")).toEqual([]);
-  // Most connections get no reply, and on a busy machine many clients leave before it arrives.
+  // Most fuzzed connections get no reply, and on a busy machine many clients disconnect before a reply arrives.
   expect(outcome.replies).toBeGreaterThan(STORIES / 100);
   expect(outcome.records).toBeGreaterThan(0);
   expect(outcome.canaryRecords).toBeGreaterThan(0);

@@ -7,7 +7,7 @@ import { SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts
 import { createTopic, produce } from "../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
-/** The node uses three quarters of them for connections. */
+/** The file descriptor limit. The node uses three quarters of it for connections. */
 const DESCRIPTORS = 1024;
 const CONNECTIONS_MAX = 768;
 const CLIENTS = 1500;
@@ -35,7 +35,7 @@ test.skipIf(process.platform !== "linux")(
           },
         }).catch(() => undefined),
       );
-      // The node accepts the whole queue of the listener at once and checks the number between.
+      // Connect in small bursts: the node accepts its whole listen backlog before it checks the connection limit.
       if (i % 50 === 49) await Bun.sleep(25);
     }
     await node.line("connections_full");

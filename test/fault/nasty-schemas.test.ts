@@ -1,4 +1,4 @@
-// Schemas and records that ask for far more than a node may spend on them: each request must return a named error in time, and the
+// Malicious schemas and records that try to exhaust a node: each request must return a named error in time, and the
 // node must answer other requests meanwhile.
 // SEED=1 SCHEMAS=1000 QUIET=1 bun test test/fault/nasty-schemas.test.ts --timeout 3600000
 // `QUIET=1` checks the times that a node keeps on an idle machine.
@@ -26,7 +26,7 @@ const LIMIT_MS = 1000;
 /** Time for a reply after the time limit of its request. */
 const LATE_MS = isQuiet ? 1000 : 10_000;
 const HEALTH_MS_MAX = isQuiet ? 50 : 10_000;
-/** Work of the node's main thread for one record. Other processes do not change it, but slow processors do. */
+/** Limit for the CPU time of the node's main thread per record. Slow processors affect it, but other processes do not. */
 const WORK_MS_MAX = isQuiet ? 50 : 250;
 
 const KINDS = ["query", "join", "sql"] as const;
@@ -37,7 +37,7 @@ interface Answer {
   readonly error: string;
   readonly text: string;
   readonly ms: number;
-  /** How long the main thread of the node has worked meanwhile. */
+  /** CPU time of the node's main thread during the request. */
   readonly workMs: number;
 }
 
@@ -87,7 +87,7 @@ function requestFor(kind: Kind, offset: number, decode: object): object {
 
 function expectRefused(answer: Answer, { name, errors }: Pick<NastyCase, "name" | "errors">): void {
   const shown = `${name}: ${answer.text.slice(0, 300)}`;
-  // On a busy machine, the time can end before another limit is reached.
+  // On a busy machine, the request may time out before it reaches another limit.
   const isLate = !isQuiet && answer.text.includes('"limit":"time_ms"');
   if (!isLate) expect(errors as readonly string[], shown).toContain(answer.error);
   expect(answer.status, shown).toBeWithin(400, 500);
@@ -178,7 +178,7 @@ test("by default a query leaves out a record with too many values, and says why"
   }
 });
 
-/** Requests for many records, each of which is just small enough. */
+/** Requests that read many records, each of which is just within the limits. */
 const MANY: readonly (readonly [kind: Kind, request: (source: object) => object])[] = [
   ["query", (source) => ({ source, unnest: "f", aggregate: { measures: [{ op: "count" }] } })],
   ["query", (source) => ({ source, aggregate: { measures: [{ op: "distinct", field: "f" }] } })],

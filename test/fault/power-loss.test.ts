@@ -25,7 +25,7 @@ const DISK_MIB = 256;
 const PARTITIONS = 4;
 const TOPIC = "power";
 const CUT_DELAY_MS_MAX = 30;
-/** Time until a flush has been replaced by a power cut. */
+/** Time to wait for the next flush, at which the scheduled power cut happens. */
 const FLUSH_MS = 20;
 
 const SETTINGS: readonly Readonly<Record<string, string>>[] = [

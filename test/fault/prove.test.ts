@@ -15,7 +15,7 @@ const PLANTED = join(import.meta.dir, "../support/defects/early-replies.ts");
 const PLANTED_LEADER = join(import.meta.dir, "../support/defects/early-leader.ts");
 const BUN = process.execPath;
 
-/** Starts `ayder prove` with a directory of its own for scratch. */
+/** Starts `ayder prove` with its own temporary directory. */
 function start(args: readonly string[], tmp: string) {
   return Bun.spawn([...program, "prove", ...args], {
     env: { ...process.env, TMPDIR: tmp },
@@ -25,7 +25,7 @@ function start(args: readonly string[], tmp: string) {
   });
 }
 
-/** Runs it to its end. */
+/** Runs `ayder prove` until it exits. */
 async function proof(args: readonly string[]) {
   const { path, clean } = temporaryDirectory();
   const child = start(args, path);

@@ -159,7 +159,7 @@ test("leases, results and dead letters outlive a SIGKILL of all nodes at once", 
   await cluster.ready();
 
   const rest = [...(await lease(10, 60_000)), ...(await lease(10, 60_000))];
-  // The second attempt may still wait for its pause when the new message is handed out.
+  // The retry may still be in its backoff when the new message is delivered.
   expect(Object.fromEntries(rest.map(({ value, attempt }) => [value, attempt]))).toEqual({
     left: 2,
     new: 1,

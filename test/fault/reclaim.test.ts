@@ -16,13 +16,13 @@ import {
   readFrom,
 } from "../support/process/node-client.ts";
 
-/** A request that takes longer was blocked by the reclaim run, even on a busy machine. */
+/** Latency limit: even on a busy machine, a slower request must have been blocked by the reclaiming of space. */
 const BLOCKED_MS = 3000;
 
 setDefaultTimeout(300_000);
 const MIB = 1 << 20;
 const ENV = { ...SMALL_SEGMENTS, RF_SEGMENTS_KEPT: "1" };
-/** Records of half a mebibyte. */
+/** Number of records in a batch of about 400 kB. */
 const BATCH_RECORDS = 100;
 const RECORD_BYTES = 4000;
 
@@ -102,7 +102,7 @@ test("a topic with a limit of 2 MiB stays small while 60 MiB pass through it, an
   }
   await using node = await startNode({ dataDir, env: ENV });
   await compact(node.url);
-  // The limit of 2 MiB plus a partly used file, a kept segment, the active segment and the spare.
+  // The retention limit of 2 MiB plus a partly used file, a kept segment, the active segment and the preallocated one.
   const small = 8 * MIB;
   const bytes = await waitUntil(
     "the directory is small",

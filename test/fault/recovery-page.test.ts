@@ -72,7 +72,7 @@ const damages: readonly {
         of.filter(({ records }) => records > 0).map((entry) => ({ ...entry, path })),
       );
       const newest = entries.filter(({ path }) => path === entries.at(-1)?.path);
-      // The node may have died in the middle of the last write, so that one is no damage.
+      // Damage an entry in the middle: an invalid last entry would count as a torn write, not as corruption.
       const entry = newest[newest.length >> 1];
       if (entry === undefined || newest.length < 5) throw new Error("There is no entry to damage");
       garble(entry.path, entry.position + 1000, 1);

@@ -11,7 +11,7 @@ const VISITORS_MAX = 8;
 const ASK_PAUSE_MS = 100;
 setDefaultTimeout(300_000);
 
-/** A visitor. */
+/** An HTTP client that acts as a visitor of the sandbox. */
 class Guest {
   readonly #url: string;
   cookie = "";

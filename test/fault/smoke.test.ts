@@ -15,7 +15,7 @@ const SCRIPT = join(import.meta.dir, "../smoke.sh");
 const TEST_MS_MAX = 240_000 + 60_000 * Number(SMOKE_ROUNDS);
 const GREEN = "BROKER SMOKE TEST: ALL GREEN";
 
-/** Runs the script to its end. */
+/** Runs test/smoke.sh until it exits. */
 async function smoke(
   url: string,
   env: Readonly<Record<string, string>> = {},
@@ -103,7 +103,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
     TEST_MS_MAX,
   );
 
-  /** The check that is to notice each lie. */
+  /** For each fault that the proxy injects, the check of the smoke test that must detect it. */
   const NOTICED: Readonly<Record<Lie, string>> = {
     drops_a_record: "what is read is what was written, in order",
     repeats_a_record: "what is read is what was written, in order",

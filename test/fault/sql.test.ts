@@ -1,5 +1,5 @@
-// Statements that want all time or memory, processes that crash, and nodes that are killed: the node keeps serving, and no
-// process is left behind.
+// SQL statements that exhaust time or memory, query processes that crash, and nodes that are killed: the node keeps serving,
+// and no process is left behind.
 
 import { expect, test } from "bun:test";
 import {
@@ -107,7 +107,7 @@ test("a process that crashes fails its own statement only", async () => {
   await using _ = node;
   const other = sql(ENDLESS, 3000);
   const first = await waitUntil("a process runs", () => queryProcesses(node.pid)[0]);
-  // The process belongs to the statement only once it has started.
+  // Wait for the query process to start: only then is the statement assigned to it.
   await Bun.sleep(1000);
   const answer = sql("select 2");
   process.kill(first, "SIGSEGV");

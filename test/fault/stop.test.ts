@@ -14,7 +14,7 @@ import { call, createTopic } from "../support/process/node-client.ts";
 const ROUNDS = 6;
 const PARTITIONS = 2;
 const TOPIC = "stops";
-/** Well below the time limit for requests that do not end. */
+/** Time limit for the shutdown, well below the node's grace period for unfinished requests. */
 const STOP_MS_MAX = 5000;
 setDefaultTimeout(300_000);
 

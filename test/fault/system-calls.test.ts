@@ -14,7 +14,7 @@ const CONNECTIONS = [1, 16, 64] as const;
 const WRITES = 1500;
 const TOPIC = "calls";
 const COUNTERS = ["ayder_log_sync_duration_seconds_count", "ayder_log_write_bytes_count"];
-/** Additional calls when the node saves its state or preallocates files. */
+/** Allowed number of extra system calls, made when the node saves its state or preallocates files. */
 const STRAY_CALLS_MAX = 4;
 
 const hasUring = await hasRing();
@@ -64,7 +64,7 @@ test.if(canTrace && hasUring)(
         blocking,
       });
 
-      // The idle frame may be in progress at each measurement.
+      // At each measurement, the node may be writing the empty frame that it appends when idle.
       expect(Math.abs(syncs - writes)).toBeLessThanOrEqual(1);
       expect(blocking).toBeLessThanOrEqual(STRAY_CALLS_MAX);
       // strace attaches shortly after the first measurement, and detaches shortly before the last one.

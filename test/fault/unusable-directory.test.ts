@@ -21,7 +21,7 @@ async function usedDirectory(path: string): Promise<void> {
   await node.kill("SIGKILL");
 }
 
-/** Position of the slot with the higher counter. */
+/** Position of the newer of the two slots in the Raft state file: the one with the higher counter. */
 function newestSlot(dataDir: string): number {
   const bytes = readFileSync(join(dataDir, "state"));
   const counterAt = (slot: number): bigint => bytes.readBigUInt64LE(slot + 8);
@@ -154,7 +154,7 @@ test("a node ends after its directory was removed, and no longer acknowledges wr
   const dataDir = join(path, "data");
   await using node = await startNode({ dataDir });
   expect((await produce(node.url, { topic: "t" }, "one")).status).toBe(200);
-  // Wait until the next segment is preallocated, because a failure of this would also end the node.
+  // Wait until the next segment is preallocated, because a failed preallocation would also stop the node.
   await Bun.sleep(2000);
   rmSync(dataDir, { recursive: true });
 

@@ -6,7 +6,7 @@ import { Driver, emptyDisk, membersAre, type Parcel } from "./driver.ts";
 
 type Options = ConstructorParameters<typeof Driver>[2];
 
-/** Several Raft nodes. */
+/** An in-memory cluster of Raft nodes whose messages the test delivers. */
 export class Cluster {
   readonly nodes = new Map<string, Driver>();
   readonly cutOff = new Set<string>();

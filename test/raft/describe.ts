@@ -48,14 +48,14 @@ export const parseChanges = (text: string): ConfigurationChange[] =>
 const numerically = (nodeIds: readonly string[]): string =>
   [...nodeIds].sort((left, right) => Number(left) - Number(right)).join(" ");
 
-/** `voters=(1 2) learners=(3)` */
+/** Formats a configuration as etcd does: `voters=(1 2) learners=(3)`. */
 export function describeConfiguration(configuration: Configuration): string {
   const { voters, learners } = configuration;
   const text = `voters=(${numerically(voters)})`;
   return learners.length > 0 ? `${text} learners=(${numerically(learners)})` : text;
 }
 
-/** `1/12 EntryNormal "text"` */
+/** Formats an entry as etcd does: `1/12 EntryNormal "text"`. */
 export function describeEntry({ term, index, type, text }: StoryEntry): string {
   const rest = type === "EntryNormal" ? ` ${JSON.stringify(text)}` : text === "" ? "" : ` ${text}`;
   return `${term}/${index} ${type}${rest}`;
@@ -70,7 +70,7 @@ const ROLES = {
 
 export const describeRole = (state: RaftState): string => ROLES[state.role];
 
-/** `Index:4 Term:1 ConfState:…` */
+/** Formats a snapshot as etcd does: `Index:4 Term:1 ConfState:…`. */
 export function describeSnapshot({ index, term, configuration }: StorySnapshot): string {
   const { voters, learners } = configuration;
   return (
@@ -97,7 +97,7 @@ const TYPES: Record<RaftMessage["kind"], string> = {
 export const typeOf = (parcel: StoryMessage): string =>
   parcel.message === undefined ? "MsgProp" : TYPES[parcel.message.kind];
 
-/** `1->2 MsgApp Term:1 Log:1/11 Commit:11 Entries:[…]` */
+/** Formats a message as etcd does: `1->2 MsgApp Term:1 Log:1/11 Commit:11 Entries:[…]`. */
 export function describeMessage(parcel: StoryMessage): string {
   const { from, to, message, entries, snapshot } = parcel;
   const term = message?.term ?? 0;
@@ -134,7 +134,7 @@ const STATES = {
   snapshot: "StateSnapshot",
 } as const;
 
-/** `StateProbe match=0 next=11 paused inactive` */
+/** Formats a follower's progress as etcd does: `StateProbe match=0 next=11 paused inactive`. */
 export function describeProgress(progress: Progress, isLearner: boolean): string {
   const { matchIndex, nextIndex, state, isPaused, pendingSnapshot, isActive } = progress;
   let text = `${STATES[state]} match=${matchIndex} next=${nextIndex}`;

@@ -248,7 +248,7 @@ export class Driver {
     return new Driver(this.nodeId, this.disk, this.#options);
   }
 
-  /** Repeats all snapshots without a reply, because the message may be lost. */
+  /** Retries all unanswered snapshots, because their messages may have been lost. */
   giveUpSnapshots(): void {
     for (const [to, { state }] of this.state.progress)
       if (state === "snapshot") this.step({ kind: "snapshotFailed", to });
@@ -306,7 +306,7 @@ export class Driver {
     this.#log = { ...this.#log, entries: [...this.#log.entries, ...entries] };
   }
 
-  /** The snapshot is complete and durable immediately. */
+  /** Installs a snapshot, which is complete and durable immediately. */
   #install(snapshot: Snapshot): void {
     const { index, term, configuration, configurationIndex } = snapshot;
     this.#values = [...snapshot.values];

@@ -12,7 +12,7 @@ import { membersAre } from "./driver.ts";
 
 type Options = Partial<Parameters<typeof createRaft>[0]>;
 
-/** The commit fields of a vote without information about commits. */
+/** Fields for a vote message that carries no commit index. */
 export const NOTHING = { commitIndex: 0, commitTerm: 0 } as const;
 
 /** Node `a` of three nodes in term 4, with ten entries: eight of term 1 and two of term 4. */

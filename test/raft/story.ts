@@ -15,7 +15,7 @@ export class Story {
   readonly nodes = new Map<string, StoryNode>();
   #messages: StoryMessage[] = [];
   #output = "";
-  /** Reads based on leases do not exist in this implementation. Here, this only disables `forget-leader`. */
+  /** Ayder has no lease-based reads. This option of etcd's scenarios only disables `forget-leader`. */
   #isLeaseBased = false;
 
   /** Runs a directive and returns its output. */
@@ -147,7 +147,7 @@ export class Story {
     else node.passOn({ from: node.id, to: leaderId, entries: [{ ...entry, term: 0, index: 0 }] });
   }
 
-  /** This implementation has no such operation, but its effects on other nodes can still be compared. */
+  /** Emulates etcd's `forget-leader`. Ayder has no such operation, but the effects on other nodes can still be compared. */
   #forgetLeader({ state }: StoryNode): void {
     if (state.role === "follower" && !this.#isLeaseBased) state.leaderId = undefined;
   }

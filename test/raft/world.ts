@@ -5,7 +5,7 @@
 import { Prng } from "../../src/lib/prng.ts";
 import { Driver, emptyDisk, membersAre, type Parcel } from "./driver.ts";
 
-/** Counters that prove that the events happened. */
+/** Counts of each kind of event, to prove that the test exercised all of them. */
 export interface Tally {
   elections: number;
   commits: number;

@@ -26,7 +26,7 @@ const TOPIC_NAMES = ["orders", "events", "logs"];
 /** A topic that is being deleted may be created again with fewer partitions. */
 const NOT_FOUND: readonly string[] = ["topic_not_found", "partition_not_found"];
 const GROUPS = ["g1", "g2", "billing"];
-/** Groups that clients also delete. */
+/** Consumer groups that the simulated clients delete as well as use. */
 const VISITORS = ["v1", "v2"];
 
 /** Number of calls of one kind. */
@@ -216,7 +216,7 @@ export class Clients {
     if (isLimited) shadow.mayRetain = true;
     const control: PendingControl = { kind: "create", name, partitions, rule };
     shadow.controls.add(control);
-    // A request without a rule must not change the existing one.
+    // A request without a retention rule must not change the topic's existing rule.
     const maxBytes = isLimited ? rule.maxBytes : undefined;
     const request = { name, partitions, mode: "sealed" as const, ttlMs: undefined, maxBytes };
     this.#ask(node, `create ${name} ${partitions}`, node.broker.createTopic(request), (result) => {
@@ -313,7 +313,7 @@ export class Clients {
       deletions.answered += 1;
       const { groups } = node.replica.state;
       const isThere = topic.partitions.some((_, at) => groups.get(id, at, encodeText(group)) >= 0);
-      // A commit or a reset that comes after the deletion creates the group again. It may have been asked earlier.
+      // A commit or reset that is applied after the deletion recreates the group, even if it was sent earlier.
       claim(
         !result.ok || !isThere || visits.asked !== answered,
         `Group ${group} of ${topic.name} is there after its deletion`,

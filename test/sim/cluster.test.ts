@@ -39,7 +39,7 @@ const permanent = (await Bun.file(new URL("./cluster-seeds.txt", import.meta.url
   .filter((line) => line !== "" && !line.startsWith("#"))
   .map((line): [number, string] => [Number.parseInt(line, 10), line.replace(/^\d+ /, "")]);
 
-/** Runs a seed; a failure tells how to see it again. */
+/** Simulates one seed. On failure, the error says how to reproduce the run. */
 function live(seed: number, hasQueues = true): void {
   const { failure } = runClusterSeed(seed, { hasQueues });
   if (failure !== undefined)

@@ -164,7 +164,7 @@ export class Faults {
       claim(isRefusal, `A start on a damaged log ended with ${error}`);
       return;
     }
-    // A full or failing disk cannot store the mark for the damage. The next read finds the damage again.
+    // On a full or failing disk, the node cannot record that it found damage. The next read finds the damage again.
     claim(mayLackNote, "A node that found damage starts again as if nothing had happened");
   }
 }

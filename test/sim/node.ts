@@ -22,7 +22,7 @@ export interface NodeOptions {
   readonly onRefused: (life: number, waiter: number, refusal: Refusal) => void;
 }
 
-/** A node from its start to its end. */
+/** One run of a simulated node, from its start until it stops or crashes. */
 export class Node {
   readonly life: number;
   readonly disk: SimDisk;
@@ -32,7 +32,7 @@ export class Node {
   isTurnRequested = false;
   /** Whether the recovered state was checked and copied into the model. */
   isSettled = false;
-  /** Time since which some request has been in progress. No open entry was opened before. */
+  /** Time since which the node has always had a request in flight. No pending log entry is older. */
   busySinceMs = 0;
   /** Number of requests without a reply. */
   inFlight = 0;
@@ -79,7 +79,7 @@ export class Node {
     ({ replica: this.replica, broker: this.broker } = liveOf(node));
   }
 
-  /** Runs the requested turn. */
+  /** Runs the turn of the event loop that the node has requested. */
   turn(): void {
     this.isTurnRequested = false;
     this.replica.turn();

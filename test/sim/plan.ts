@@ -20,7 +20,7 @@ export interface FaultPlan {
   readonly full: boolean;
   /** The wall clock jumps by up to a year. */
   readonly clock: boolean;
-  /** A sync fails, and the machine afterwards. */
+  /** An fsync fails, and the machine fails afterwards. */
   readonly sync: boolean;
   /** One synced sector is damaged, which ends the run. */
   readonly rot: boolean;
@@ -53,13 +53,13 @@ export interface Plan {
   /** Share of requests that are not produce requests. */
   readonly controlShare: number;
   readonly hasRetention: boolean;
-  /** A client starts reclaiming space every second. */
+  /** Whether reclaiming of disk space is forced every second. */
   readonly isHurried: boolean;
-  /** Clients delete records all the time. */
+  /** Whether clients delete records all the time. */
   readonly isWasteful: boolean;
 }
 
-/** Longer than any age, even after a jump of the clock. */
+/** A time to live that never runs out, even after a jump of the clock. */
 export const TTL_MS_HUGE = 8e15;
 export const KEYS_MAX_HUGE = 1_000_000;
 

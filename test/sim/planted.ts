@@ -27,7 +27,7 @@ export const BUGS = [
 
 export type BugName = (typeof BUGS)[number];
 
-/** The medium for a planted bug; undefined for a correct one. */
+/** The simulated directory that implements a planted bug; undefined if the bug needs none. */
 export function plantedDirectory(
   bug: BugName | undefined,
   prng: Prng,

@@ -3,10 +3,10 @@
 import type { BugName } from "./planted.ts";
 import { World } from "./world.ts";
 
-/** Result of a seed. */
+/** Result of the simulation of one seed. */
 export interface SeedResult {
   readonly seed: number;
-  /** Undefined if the seed succeeded. */
+  /** The error that ended the simulation; undefined if it passed. */
   readonly failure: unknown;
   /** Hash of all events. */
   readonly hash: number;

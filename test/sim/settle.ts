@@ -187,7 +187,7 @@ function settlePartition(
       write !== undefined,
       `${where} has at ${record.offset} what nobody waits for: content ${id}, which is ${shadow.writes[id - 1]?.fate}`,
     );
-    // These writes are in the same partition.
+    // Earlier surviving writes with the same idempotency key. They are in the same partition.
     const owners = kept
       .map((other) => other.write)
       .filter(

@@ -18,10 +18,10 @@ export interface Write {
   readonly id: number;
   /** The id of the write with the same content: this write, or the one that it repeats. */
   readonly contentId: number;
-  /** Number of the node start after which it was sent. */
+  /** How often the node had started when the write was sent. */
   readonly life: number;
   readonly topicId: number;
-  /** Requested partition, or -1. */
+  /** Requested partition, or -1 to let the node choose. */
   readonly asked: number;
   readonly key: Uint8Array | undefined;
   readonly headers: Uint8Array | undefined;
@@ -29,7 +29,7 @@ export interface Write {
   readonly expectedOffset: number;
   readonly values: readonly Uint8Array[];
   readonly fingerprint: string;
-  /** The earliest possible timestamp of its entry. */
+  /** The earliest possible timestamp of the write's log entry. */
   readonly openedMs: number;
   /** Time of the request, which is the latest possible timestamp of its entry. */
   readonly sentMs: number;
@@ -62,16 +62,16 @@ export interface ShadowPartition {
 export interface ShadowTopic {
   readonly id: number;
   readonly name: string;
-  /** The number of partitions never decreases. */
+  /** The topic's partitions. Their number never decreases. */
   readonly partitions: ShadowPartition[];
-  /** By `partition/group`. */
+  /** Committed offsets, by `partition/group`. */
   readonly groups: Map<string, { committed: number; readonly attempted: Set<number> }>;
   isAlive: boolean;
   /** A client asked for the deletion, and its outcome is unknown. */
   isBeingDeleted: boolean;
 }
 
-/** Retention limits at one level. */
+/** Retention limits of the node, of a topic or of a partition. */
 export interface ShadowRule {
   readonly ttlMs: number;
   readonly maxBytes: number;
@@ -95,17 +95,17 @@ export class Shadow {
   readonly writes: Write[] = [];
   /** Writes by `topic key`: at most one per partition, oldest first. */
   readonly keys = new Map<string, readonly Write[]>();
-  /** By `*`, `topic` or `topic/partition`. */
+  /** Retention rules, by `*`, `topic` or `topic/partition`. */
   readonly rules = new Map<string, ShadowRule>();
   readonly controls = new Set<PendingControl>();
   /** Requested commits by `topic name/partition/group`. The name stays the same if a topic is deleted and created again. */
   readonly #attempts = new Map<string, Set<number>>();
-  /** Requested deletions of records without a reply, by `topic name/partition` for the same reason. */
+  /** Unanswered requests to delete records, by `topic name/partition`: a recreated topic keeps its name, but not its id. */
   readonly #floorsAsked = new Map<string, Set<{ upTo: number }>>();
   keyedCount = 0;
   /** Highest acknowledged log index. */
   acknowledgedIndex = 0;
-  /** The smallest limits that any start of the node used. */
+  /** The smallest limits for idempotency keys that any run of the node used. */
   ttlMsMin = Number.MAX_SAFE_INTEGER;
   keysMaxMin = Number.MAX_SAFE_INTEGER;
   /** Whether retention may have deleted records. */
@@ -179,7 +179,7 @@ export class Shadow {
 
   /** Whether the node may have forgotten an idempotency key. */
   mayHaveExpired(owner: Write, life: number, now: number): boolean {
-    // The node rewrites keys of other topics to keep them, which can remove others if there are many.
+    // The node rewrites idempotency keys of quiet topics to keep them, which can evict other keys early.
     if (this.keyedCount - owner.keyedOrdinal >= this.keysMaxMin / 3) return true;
     if (this.ttlMsMin > 1e12) return false;
     return (

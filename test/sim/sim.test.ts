@@ -14,7 +14,7 @@ const permanent = (await Bun.file(new URL("./seeds.txt", import.meta.url)).text(
   .filter((line) => line !== "" && !line.startsWith("#"))
   .map((line): [number, string] => [Number.parseInt(line, 10), line.replace(/^\d+ /, "")]);
 
-/** Runs a seed; a failure tells how to see it again. */
+/** Simulates one seed. On failure, the error says how to reproduce the run. */
 function live(seed: number): void {
   const { failure } = runSeed(seed);
   if (failure !== undefined) throw new Error(`bun run sim --seed ${seed}`, { cause: failure });

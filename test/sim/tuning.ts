@@ -8,7 +8,7 @@ import type { LogTuning } from "../../src/log/tuning.ts";
 import type { NodeTuning } from "../../src/node/mod.ts";
 import type { ReplicaTuning } from "../../src/replica/tuning.ts";
 
-/** Small values of each field. Empty: another place chooses the value, or a small one would only refuse all requests. */
+/** Small values to try for each threshold. Empty: the value is chosen elsewhere, or a small one would refuse all requests. */
 type Choices<Fields> = { readonly [Name in keyof Fields]-?: readonly number[] };
 
 const REPLICA: Choices<ReplicaTuning> = {
@@ -133,7 +133,7 @@ const KV: Choices<NonNullable<NodeTuning["kv"]>> = {
 };
 
 const LOG: Choices<LogTuning> = {
-  // The plan chooses these values.
+  // The simulation plan (plan.ts) chooses the following thresholds.
   mergeBytesMin: [],
   segmentsKept: [],
   reclaimBytesPerSecond: [],
@@ -147,7 +147,7 @@ const LOG: Choices<LogTuning> = {
   reclaimSourcesMax: [1, 2],
   reclaimAgainMs: [0, 500],
   rangesPerStepMax: [1, 3],
-  // A piece must contain the write frame and the header of an entry.
+  // One read must cover the write frame and the header of an entry.
   readPieceBytes: [500, 4000],
   chunkBlockBytes: [1, 100],
   readBuffersKept: [0, 1],

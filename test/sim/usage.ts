@@ -14,7 +14,7 @@ import { claim } from "./shadow.ts";
 import { Trace } from "./trace.ts";
 import { drawTuning } from "./tuning.ts";
 
-/** Most work in one turn: a thousandth of what a node may store, or a few milliseconds. */
+/** Work limits for one turn of the event loop: a thousandth of what a node may store, or a few milliseconds. */
 const TURN_KEYS_MAX = 2000;
 const TURN_BYTES_MAX = 1 << 20;
 /** Number of keys that no client uses; more than a turn may visit. */
@@ -111,7 +111,7 @@ class Usage {
     this.#widthMax = this.#pick([1, 3, 10]);
     this.#documentBytesMax = this.#pick([200, 2000]);
     this.#partitions = this.#pick([3, 20, 60]);
-    // Use few kinds of clients at a time, because one kind can release what another one left.
+    // Run few workloads at a time, because one workload can free the memory that another one leaked.
     const count = this.#pick([1, 1, 2, 3]);
     this.#workloads = Array.from({ length: count }, () => this.#pick(WORKLOADS));
     this.#options = {
@@ -175,7 +175,7 @@ class Usage {
     this.#leave(memoryBytes);
   }
 
-  /** Creates keys that stay. */
+  /** Creates keys that are never deleted. */
   #fill(): void {
     for (let at = 0; at < IDLE_KEYS; at += 250)
       this.#change(
@@ -361,7 +361,7 @@ class Usage {
     );
   }
 
-  /** Deletes all data of the clients. Memory use must return to its level before them. */
+  /** Deletes all data of the clients. Memory use must return to its level before the clients started. */
   #leave(memoryBytes: number): void {
     const names = [...this.#known.keys()].filter((name) => !name.startsWith("idle/"));
     for (const name of names) {

@@ -34,7 +34,7 @@ export class World {
   readonly bug: BugName | undefined;
   disk: SimDisk;
   node: Node | undefined;
-  /** Milliseconds since the start. */
+  /** Simulated milliseconds since the start of the run. */
   now = 0;
   wallSkewMs = 0;
   /** Whether the disk was full at any time since the node started. */

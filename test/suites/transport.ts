@@ -19,7 +19,7 @@ export interface TransportWorld {
 
 const MANY = 2000;
 
-/** The greeting of a node in these tests. */
+/** The handshake message of a node in these tests. */
 export const helloOf = (nodeId: string, clusterId = ""): PeerHello => ({
   nodeId,
   clusterId,
@@ -29,7 +29,7 @@ export const helloOf = (nodeId: string, clusterId = ""): PeerHello => ({
   lastIndex: 0,
 });
 
-/** A node that stores all deliveries. */
+/** A test node that records everything its transport delivers. */
 export class Listener {
   readonly id: string;
   readonly transport: Transport;

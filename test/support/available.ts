@@ -1,4 +1,4 @@
-// What tests need besides Bun. The end of `npm test` names everything that was missing.
+// Checks for the prerequisites of tests besides Bun. `npm test` lists the missing ones at its end.
 
 import { appendFileSync } from "node:fs";
 

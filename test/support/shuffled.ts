@@ -1,4 +1,4 @@
-// Random orders that a seed repeats.
+// Shuffling that is reproducible from a seed.
 
 import type { Prng } from "../../src/lib/prng.ts";
 

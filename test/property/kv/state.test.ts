@@ -14,7 +14,7 @@ import { TopicsState } from "../../../src/topics/mod.ts";
 import { DerivedLog } from "../../support/log/derived-log.ts";
 import type { EntryParts } from "../../support/log/segment-builder.ts";
 
-/** Large enough for all steps of a test. */
+/** A file size that is large enough for all steps of a test. */
 const FILE_BYTES = 1 << 20;
 
 interface Step {
@@ -53,7 +53,7 @@ class Twin {
   /** Remaining space for values in the files. */
   #room = FILE_BYTES / 2;
 
-  /** The entry of a step; undefined if the step has no effect. */
+  /** The log entry for a random operation; undefined if the operation has no effect. */
   entry({ kind, namespace, key, size, ttlMs }: Step): EntryParts | undefined {
     const keys = this.keys[namespace - 1]!;
     const floor = this.floors[namespace - 1]!;

@@ -6,7 +6,7 @@ import { AddressTable } from "../../../src/lib/address-table.ts";
 
 type Act = { readonly kind: "insert" | "remove"; readonly hash: number };
 
-/** Runs operations on both. Addresses are numbers in the order of insertion. */
+/** Runs operations on the address table and on the model. Addresses are numbered in the order of insertion. */
 function runBoth(acts: readonly Act[]): void {
   const table = new AddressTable();
   const twin = new Map<number, Set<number>>();

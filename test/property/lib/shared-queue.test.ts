@@ -56,7 +56,7 @@ test("every frame arrives whole and in order, whatever its size", () => {
         else reader.drain(5);
       }
       writer.publish();
-      // From here on each side acts only when the other one wakes it.
+      // From here on, the reader and the writer act only when the other one wakes them.
       let isReading = true;
       while (isReading || isReaderWoken || isWriterWoken) {
         if (isWriterWoken) {

@@ -25,7 +25,7 @@ import { SimCrash, SimDisk } from "../../support/sim/disk.ts";
 const LIMITS = { segmentBytes: 1 << 16, reserveBytes: 0, slabBytes: 1 << 13, tailBytes: 1 << 14 };
 const randomId = (): string => CLUSTER_ID;
 
-/** An entry of the list. */
+/** A log entry in the model. */
 interface Item {
   readonly bytes: Uint8Array;
   readonly chain: ChainEnd;
@@ -38,13 +38,13 @@ class World {
   log: SegmentLog;
   batcher: Batcher;
   items: Item[] = [];
-  /** The lists before truncations that are not durable yet. A restart may find any of them. */
+  /** The model's entries before each truncation that is not durable yet. A restart may recover any of these versions. */
   before: Item[][] = [];
   commitIndex = 0;
   syncedIndex = 0;
   unapplied: SealedEntry[] = [];
   term = 1;
-  /** With every second seed so small that the first write may not fit. */
+  /** Size of the segment created at startup. For odd seeds, it is so small that the first write may not fit. */
   readonly #startSegmentBytes: number;
   #salt = 1;
 
@@ -198,7 +198,7 @@ class World {
         (error: unknown) => errors.push(error),
       )
       .catch((error: unknown) => errors.push(error));
-    // Nothing else runs here, because the log only returns the positions of the entries.
+    // Run only microtasks until the read is done, because the log returns only the positions of the entries.
     for (let i = 0; i < 1000 && !isDone && errors.length === 0; i++) drainMicrotasks();
     if (errors.length > 0) throw errors[0];
     expect(isDone).toBe(true);

@@ -81,7 +81,7 @@ function check(index: SegmentIndex, chunks: readonly Chunk[], key: number, offse
   expect(point?.bytesBefore).toBe(before.reduce((sum, { bytes }) => sum + bytes, 0));
   // The position must not be after the wanted offset, unless the offset is before the first chunk.
   expect((point?.baseOffset ?? 0) <= Math.max(offset, first?.baseOffset ?? 0)).toBe(true);
-  // The position must be less than the spacing before the wanted chunk.
+  // The indexed position must precede the wanted chunk by less than the distance between index points.
   const wanted = own.findLast((chunk) => chunk.baseOffset <= offset) ?? first;
   const walked = own.filter(
     (chunk) => chunk.position > (point?.position ?? 0) && chunk.position <= (wanted?.position ?? 0),

@@ -13,7 +13,7 @@ const keyOf = (hasKey: boolean): FrameKey | undefined =>
 const messages = fc.array(
   fc.record({
     priority: fc.constantFrom<Priority>("urgent", "bulk"),
-    // Usually small, sometimes about the size of a piece, sometimes several pieces.
+    // Message sizes: usually small, sometimes about one frame, sometimes several frames.
     bytes: fc.oneof(
       { weight: 6, arbitrary: fc.integer({ min: 0, max: 200 }) },
       { weight: 1, arbitrary: fc.integer({ min: 262_140, max: 262_150 }) },
@@ -114,7 +114,7 @@ test("a changed bit is an error, and no later message is delivered", () => {
 
       const frame = Math.floor(at / (bytes.length / 5));
       expect(delivered).toBe(frame);
-      // With a larger length, the receiver waits for more bytes until the connection times out.
+      // If the damage increases a frame's length field, the receiver waits for more bytes until the connection times out.
       const isLength = at % (bytes.length / 5) < 4;
       if (!isLength) expect(fault).toMatch(/^bad_/);
     }),

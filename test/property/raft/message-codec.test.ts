@@ -96,7 +96,7 @@ describe("bytes that are no message", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const decoded = decodeMessage(bytes);
-        // If they are accepted, encoding and decoding the message again returns the same one.
+        // If the random bytes decode to a message, that message must survive an encode-decode round trip.
         if (decoded !== undefined)
           expect(decodeMessage(encodeMessage(decoded.message))?.message).toEqual(decoded.message);
       }),

@@ -19,7 +19,7 @@ type Act =
   | { readonly kind: "trim"; readonly keysMax: number; readonly age: number }
   | { readonly kind: "drop" };
 
-/** Runs operations on both and compares them after each one. */
+/** Runs operations on the window of idempotency keys and on a plain list, and compares them after each operation. */
 function runBoth(acts: readonly Act[], padding: string): void {
   const window = new KeyWindow(TOPICS_TUNING);
   const twin: { key: string; outcome: Remembered }[] = [];

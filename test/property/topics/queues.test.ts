@@ -15,7 +15,7 @@ import { DerivedLog } from "../../support/log/derived-log.ts";
 
 const TUNING = { queuePageBytes: 96, queueHeapMin: 1, settlementsKept: 7 };
 
-/** A random step. */
+/** A random operation on a work queue. */
 interface Step {
   readonly kind: "create" | "change" | "delete" | "drop" | "lease" | "settle" | "put aside";
   readonly pick: number;
@@ -48,7 +48,7 @@ const settingsOf = ({ number, pick }: Step) => ({
   deadLetter: "",
 });
 
-/** Decides the steps by the applied state, as a leader does. */
+/** Turns random operations into log commands based on the applied state, as a leader does. */
 class Leader {
   readonly #state: TopicsState;
   #index = 0;
@@ -110,7 +110,7 @@ class Leader {
   }
 }
 
-/** Everything of the queues, for a comparison. */
+/** The complete state of all queues, for a comparison. */
 function tell(state: TopicsState): unknown {
   const sum = new PrintSum();
   state.queues.addTo(sum);

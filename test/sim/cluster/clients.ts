@@ -21,7 +21,7 @@ import type { ClusterWorld } from "./world.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 const TOPIC_NAMES = ["orders", "events", "logs"];
 const GROUPS = ["g1", "billing"];
-/** Groups that clients also delete. Their content is not predicted, but must be the same on all nodes. */
+/** Consumer groups that clients also delete. Their offsets are not predicted, but must be the same on all nodes. */
 const VISITORS = ["v1", "v2"];
 /** A request to create a topic without retention, which is valid for a topic with any rule. */
 const NO_RULES = { ttlMs: undefined, maxBytes: undefined };
@@ -63,11 +63,11 @@ export interface Call {
   attempts: number;
   /** Whether an earlier attempt may have had an effect. */
   isUncertain: boolean;
-  /** The node and start of the current attempt; undefined between two attempts. */
+  /** The node of the current attempt, and how often that node had started; undefined between two attempts. */
   at: { readonly node: ClusterNode; readonly life: number } | undefined;
 }
 
-/** A client. */
+/** A simulated client, which has at most one request in flight. */
 export interface Client {
   readonly id: number;
   nextMs: number;
@@ -80,7 +80,7 @@ export class Clients {
   readonly produces: Produce[] = [];
   /** Reads and commits with their results. `produces` contains the produce requests. */
   readonly seen: Operation[] = [];
-  /** Attempts of produce requests; the waiter is the position in this list. */
+  /** Attempts of produce requests. The position in this list is the attempt's request id (`waiter`). */
   readonly #waiters: {
     readonly produce: Produce;
     readonly client: Client;
@@ -379,7 +379,7 @@ export class Clients {
       what: `commit ${topic.id}/${partition} ${group} ${offset}`,
       isRepeatable: true,
       ask: ({ broker }) => {
-        // Another topic may have this name now.
+        // The topic may have been deleted and recreated under the same name.
         if (broker?.writeGate() === undefined && broker?.topic(topic.name)?.id !== topic.id)
           return Promise.resolve(fail({ code: "topic_not_found" }));
         const committing =
@@ -591,8 +591,8 @@ export class Clients {
     const count = isBatch ? 1 + this.#prng.below(this.#pick([3, 20])) : 1;
     const bytesMax = Math.max(1, Math.floor(plan.valueBytesMax / count));
     let asked = this.#prng.chance(0.85) ? this.#prng.below(topic.partitions.length) : -1;
-    // In another partition, the same key creates a new record. Do this only once per key, so that the expected owner is
-    // known.
+    // In another partition, the same idempotency key creates a new record. Do this only once per key, so that the test knows
+    // which request a retry duplicates.
     const isSecond =
       owner !== undefined &&
       asked >= 0 &&

@@ -152,7 +152,7 @@ export class ClusterFaults {
     files.freeBytesLimit -= node.takenBytes;
     node.mayBeFull = true;
     this.#for(FULL_MS_MAX, () => {
-      // The node may have another disk now.
+      // The node's disk may have been replaced since the fault began.
       if (node.disk.files !== files) return;
       files.freeBytesLimit += node.takenBytes;
       node.takenBytes = 0;
@@ -295,7 +295,7 @@ export class ClusterFaults {
     node.isLossy = true;
   }
 
-  /** Blocks some directions of the network for a while. */
+  /** Partitions the network for a while, in one or both directions. */
   #separate(node: ClusterNode): void {
     const { nodes, network, trace } = this.#world;
     const shape = this.#pick([
@@ -340,7 +340,7 @@ export class ClusterFaults {
     const epoch = ledger.membership?.epoch ?? 1;
     const sound = voters.filter((node) => !node.isLossy && node.epoch === epoch);
     const wanted = Math.floor(voters.length / 2) + 1;
-    // A returning node will become a voter again, which increases the majority.
+    // A node that is re-syncing after data loss will become a voter again, which enlarges the quorum.
     const isGrowing = ledger.membership?.members.some(({ isReturning }) => isReturning) === true;
     if (!members.isCalm || isGrowing || ledger.lastIndex === 0 || sound.length < wanted) return [];
     while (sound.length > wanted) sound.splice(this.#prng.below(sound.length), 1);

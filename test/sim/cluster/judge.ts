@@ -22,7 +22,7 @@ export function judge(world: ClusterWorld): void {
   claim(fault === undefined, `${fault} (and ${others.length} more)`);
 }
 
-/** Converts a produce request for the history; undefined if its partition is unknown. */
+/** Converts a produce request for the linearizability check; undefined if its partition is unknown. */
 function appendOf(produce: Produce): Operation | undefined {
   const { id, said, stored, asked, topicId, fate, sizes, calledAt, returnedAt } = produce;
   const partition = said?.partition ?? stored?.partition ?? asked;

@@ -17,7 +17,7 @@ import type { ClusterWorld } from "./world.ts";
 
 const NAMESPACES = ["a", "b"];
 const KEYS = ["k", "k/1", "x"];
-/** First waiter number of keys and transactions; records use smaller ones. */
+/** First request id (`waiter`) for key changes and transactions; produce requests use smaller ids. */
 export const KEY_WAITERS = 1_000_000_000;
 
 /** A change of a key and all its attempts. */
@@ -30,7 +30,7 @@ interface Change {
   readonly ttlMs: number;
   calledAt: number;
   returnedAt: number | undefined;
-  /** `weak`: acknowledged before it was committed. */
+  /** Outcome of the change. `weak`: acknowledged before it was committed. */
   fate: "open" | "stored" | "weak" | "refused" | "unknown";
   cas: number | undefined;
 }
@@ -51,7 +51,7 @@ interface Sent {
 
 const nameOf = (namespace: string, key: string): string => `${namespace}/${key}`;
 
-/** Requests that use keys. */
+/** Sends and checks the key-value requests of simulated clients. */
 export class KeyCalls {
   readonly seen: Operation[] = [];
   readonly #changes: Change[] = [];
@@ -235,7 +235,7 @@ export class KeyCalls {
         this.hand(
           { what, client, call, attempt, node },
           (waiter) => {
-            // Another topic may have this name now.
+            // The topic may have been deleted and recreated under the same name.
             const isThere = ledger.byName(topic.name)?.id === topic.id;
             const isSame = node.broker?.topic(topic.name)?.id === topic.id;
             if (!isThere || !isSame) return { code: "topic_not_found" };
@@ -283,7 +283,7 @@ export class KeyCalls {
 
   // -- replies
 
-  /** Sends a request to a node with a new waiter number. */
+  /** Sends a request to a node under a new request id (`waiter`). */
   hand(
     to: Pick<Sent, "what" | "client" | "call" | "attempt" | "node">,
     send: (waiter: number) => Refusal | undefined,
@@ -371,7 +371,7 @@ export class KeyCalls {
     if (outcome.kind !== "ok") change.fate = isRefused ? "refused" : "unknown";
   }
 
-  /** All changes and reads for the history. */
+  /** All changes and reads of keys, for the linearizability check. */
   history(): readonly Operation[] {
     const writes = this.#changes
       // Leave out deletions with an unknown outcome and deletions that found no value.

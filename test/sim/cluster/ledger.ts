@@ -44,7 +44,7 @@ export interface LedgerPartition {
 export interface LedgerTopic {
   readonly id: number;
   readonly name: string;
-  /** The number of partitions never decreases. */
+  /** The topic's partitions. Their number never decreases. */
   readonly partitions: LedgerPartition[];
   /** Committed offsets, by `partition/group`. */
   readonly groups: Map<string, number>;
@@ -70,7 +70,7 @@ export function observeApplied(by: ApplyObserver | undefined): void {
 }
 
 export class Ledger {
-  /** By index, from 1. */
+  /** All applied entries by log index, from 1. */
   readonly #entries: LedgerEntry[] = [];
   readonly topics = new Map<number, LedgerTopic>();
   /** All memberships in the order of their commits. */
@@ -78,7 +78,7 @@ export class Ledger {
   records = 0;
   /** Id of the in-memory topic, which is not in `topics`. */
   rocketId: number | undefined;
-  /** Id of the topic for messages that work queues gave up, which is not in `topics` either. */
+  /** Id of the dead-letter topic of the work queues. `topics` does not contain it. */
   deadLettersId: number | undefined;
   readonly queues = new QueueLedger((index) => this.at(index)?.timestampMs ?? 0);
   readonly #produceOf: (id: number) => Produce | undefined;

@@ -70,7 +70,7 @@ export class ClusterNode {
   featureLevelMax = FEATURE_LEVEL;
   /** Number of process starts. */
   life = 0;
-  /** Number of replicas. A process creates a new one after files from a peer have replaced its log. */
+  /** Number of `Replica` objects created so far. A process creates a new one after a re-sync has replaced its log. */
   generation = 0;
   isUp = false;
   isPaused = false;
@@ -93,14 +93,14 @@ export class ClusterNode {
   diskFactor = 1;
   diskStalledUntilMs = 0;
 
-  // Times of the next events.
+  // Simulated times at which the node's next events are due.
   startMs = 0;
   resumeMs = NEVER;
   turnMs = NEVER;
   tickMs = NEVER;
   diskMs = NEVER;
   reclaimMs = NEVER;
-  /** For a node without a log, or whose log was replaced. */
+  /** Time of the next attempt to open the log, for a node that has no log yet or whose log was replaced. */
   openMs = NEVER;
 
   /** Committed index when the process started; the node must reach it before it is ready. */
@@ -193,7 +193,7 @@ export class ClusterNode {
     if (!this.#world.clients.isClosing) this.broker?.retentionPass.tick(this.#world.now);
   }
 
-  /** Requests a turn after the current event. */
+  /** Schedules a turn of the node's event loop after the current event. */
   #wake(): void {
     this.turnMs = Math.min(this.turnMs, this.#world.now);
   }

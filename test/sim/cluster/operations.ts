@@ -10,7 +10,7 @@ import { claim } from "../shadow.ts";
 export interface StoredAt {
   readonly partition: number;
   readonly firstOffset: number;
-  /** Log index of its entry. */
+  /** Log index of the entry that contains the request's records. */
   readonly index: number;
 }
 
@@ -19,7 +19,7 @@ export class Produce {
   readonly id: number;
   readonly topicId: number;
   readonly topic: string;
-  /** Requested partition, or -1. */
+  /** Requested partition, or -1 to let the node choose. */
   readonly asked: number;
   readonly sizes: readonly number[];
   readonly hasKey: boolean;
@@ -32,14 +32,14 @@ export class Produce {
   readonly delayMs: number;
   /** Whether a client waits for the reply. */
   isOpen = false;
-  /** `refused`: certainly not stored. `weak`: acknowledged before it was committed. */
+  /** Outcome of the request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */
   fate: "open" | "stored" | "weak" | "refused" | "unknown" = "open";
-  /** Set by the ledger when the entry is committed. */
+  /** Position of the request in the log; set when its entry is committed. */
   stored: StoredAt | undefined;
-  /** Numbers of the events in which it was first sent and finally answered. */
+  /** Numbers of the simulation events in which the request was first sent and finally answered. */
   calledAt = 0;
   returnedAt: number | undefined;
-  /** Final position that a node returned. */
+  /** Position of the records according to a node's final reply. */
   said: Omit<StoredAt, "index"> | undefined;
 
   constructor(
@@ -75,7 +75,7 @@ export class Produce {
     return this.hasKey ? encodeText(`k${this.id}`) : undefined;
   }
 
-  /** The value of record `place`: it starts with the id of the request, and all other bytes follow from it. */
+  /** The value of the request's record number `place`: the request id, followed by bytes derived from that id. */
   value(place: number): Uint8Array {
     const value = new Uint8Array(this.sizes[place] ?? 0);
     const view = viewOf(value);
@@ -85,7 +85,7 @@ export class Produce {
     return value;
   }
 
-  /** Whether the record at the cursor equals record `place`. */
+  /** Whether the record at the cursor equals the request's record number `place`. */
   isRecord(
     place: number,
     value: Uint8Array,
@@ -111,7 +111,7 @@ export class Produce {
     );
   }
 
-  /** Converts it to a request for the broker. */
+  /** Builds the `ProduceRequest` for the broker. */
   request(): ProduceRequest {
     const { asked, expectedOffset, ack, topicId, sizes } = this;
     const head = {

@@ -19,7 +19,7 @@ export interface ClusterFaultPlan {
   /** A disk stalls for a while, or is slow. */
   readonly slowDisk: boolean;
   readonly full: boolean;
-  /** A sync fails, and the node afterwards. */
+  /** An fsync fails, and the node stops as a result. */
   readonly sync: boolean;
   /** The network separates nodes in one or both directions, alone or in groups. */
   readonly partition: boolean;
@@ -59,7 +59,7 @@ export interface ClusterPlan {
   readonly limits: LogLimits;
   /** Thresholds that differ from production. `limits` contains those of the log. */
   readonly tuning: Tuning;
-  /** Settings that the nodes use in turn. */
+  /** Idempotency settings, which the nodes use in rotation. */
   readonly settings: readonly {
     readonly idempotencyTtlMs: number;
     readonly idempotencyKeysMax: number;
@@ -88,9 +88,9 @@ export interface ClusterPlan {
   /** Share of requests that are neither produce requests nor reads. */
   readonly controlShare: number;
   readonly hasRetention: boolean;
-  /** A client starts reclaiming space every second. */
+  /** Whether reclaiming of disk space is forced every second. */
   readonly isHurried: boolean;
-  /** Clients delete records all the time. */
+  /** Whether clients delete records all the time. */
   readonly isWasteful: boolean;
   /** Share of requests that use keys or transactions. */
   readonly keyShare: number;
@@ -115,7 +115,7 @@ export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
   const losses = prng.fork("losses");
   const hasCopies = prng.fork("copies").chance(0.25);
   const { tuning: drawn, log } = drawTuning(prng.fork("tuning"));
-  // The cluster can detect an old copy only by the positions that other nodes have saved.
+  // The cluster can detect a stale copy of a data directory only by the log positions that other nodes have saved.
   const tuning = hasCopies
     ? { ...drawn, replica: { ...drawn.replica, positionSaveMs: 100, positionTellMs: 50 } }
     : drawn;

@@ -110,13 +110,13 @@ export function plantEverywhere(bug: ClusterBug | undefined): void {
   Pending.prototype.get = bug === "pending_state_ignored" ? () => undefined : getPending;
 }
 
-/** Writes only the first lease of each message to the log. */
+/** Planted bug: only the first lease of each message is written to the log. */
 function holdNew(this: QueueChanges, ...args: Parameters<typeof hold>): void {
   const [, , isNew] = args;
   if (isNew) hold.apply(this, args);
 }
 
-/** Copies a message that is given up, and keeps it. */
+/** Planted bug: a message is copied to the dead-letter topic, but also stays in its queue. */
 function settleLiving(this: QueueChanges, ...args: Parameters<typeof settle>): void {
   const [, , how] = args;
   if (how !== SETTLED.dead) settle.apply(this, args);
@@ -251,7 +251,7 @@ function honest(disk: SimDisk): Pick<SimDisk, "append" | "poll"> {
   return known;
 }
 
-/** Completions that the disk did not report. */
+/** Fake disk completions, which planted bugs report in place of the disk. */
 class FalseCompletions {
   readonly #due: DiskCompletion[] = [];
 

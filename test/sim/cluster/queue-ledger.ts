@@ -17,17 +17,17 @@ import {
 import { claim } from "../shadow.ts";
 import type { LedgerTopic } from "./ledger.ts";
 
-/** Name of the topic that gets the messages that were given up. */
+/** Name of the dead-letter topic. */
 export const DEAD_LETTERS = "dead";
 
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
 
-/** A queue. */
+/** The model of one work queue. */
 export interface LedgerQueue {
   readonly id: number;
   readonly topic: LedgerTopic;
   readonly group: string;
-  /** All settings that the queue ever had: the leader may have decided by those that were applied, and not by newer ones. */
+  /** All settings that the queue ever had: the leader may have used applied settings while newer ones were in flight. */
   readonly settings: QueueSet["settings"][];
   /** First offset that the queue has not seen, by partition. */
   readonly next: number[];
@@ -37,12 +37,12 @@ export interface LedgerQueue {
   readonly settled: Map<string, { readonly how: number; readonly tag: number }>;
 }
 
-/** All queues. */
+/** The model of all work queues. */
 export class QueueLedger {
   readonly #queues = new Map<number, LedgerQueue>();
   /** Every lease, as `queue partition.offset.attempt.tag`. */
   readonly #leases = new Set<string>();
-  /** Dead letters in the present entry whose messages it has not given up yet. */
+  /** Dead letters in the current log entry whose original messages the entry has not settled yet. */
   readonly #copies = new Set<string>();
   readonly #timeOf: (index: number) => number;
 
@@ -61,7 +61,7 @@ export class QueueLedger {
     return this.#queues.get(id);
   }
 
-  /** Whether the log has given a lease. */
+  /** Whether a committed entry has granted this lease. */
   hasLease(queueId: number, lease: string): boolean {
     return this.#leases.has(`${queueId} ${lease}`);
   }
@@ -187,7 +187,7 @@ export class QueueLedger {
   deadLetter(headers: readonly (readonly [string, string])[]): void {
     const of = new Map(headers);
     const origin = `${of.get("origin_topic")} ${of.get("origin_partition")} ${of.get("origin_offset")} ${of.get("origin_group")}`;
-    // A queue can be deleted while it gives up a message.
+    // A queue can be deleted while it moves a message to the dead-letter topic.
     const isThere = [...this.#queues.values()].some(
       ({ topic, group }) =>
         topic.isAlive && topic.name === of.get("origin_topic") && group === of.get("origin_group"),
@@ -195,7 +195,7 @@ export class QueueLedger {
     if (isThere) this.#copies.add(origin);
   }
 
-  /** Handles the end of an entry: a copy and the settlement of its message must be in the same one. */
+  /** Checks at the end of a log entry that each dead letter in it comes with the settlement of its original message. */
   entryEnds(index: number): void {
     const [copy] = this.#copies;
     claim(copy === undefined, `Entry ${index} copies message ${copy}, and does not give it up`);

@@ -12,7 +12,7 @@ import { DEAD_LETTERS, type LedgerQueue } from "./queue-ledger.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const GROUPS = ["work", "keyed"];
-/** Milliseconds after which the final worker asks again when it got no answer. */
+/** Milliseconds after which the worker that drains the queues at the end retries an unanswered request. */
 const AGAIN_MS = 2000;
 
 /** A message that a worker got. */
@@ -23,7 +23,7 @@ interface Taken {
   readonly lease: string;
 }
 
-/** Requests that use queues. */
+/** Sends and checks the work queue requests of simulated clients. */
 export class QueueCalls {
   readonly #world: ClusterWorld;
   readonly #clients: Clients;

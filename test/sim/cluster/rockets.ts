@@ -26,7 +26,7 @@ export class RocketCalls {
     this.#share = prng.chance(0.25) ? 0.15 : 0;
   }
 
-  /** Whether the next request uses this topic. */
+  /** Whether the next request uses the in-memory topic. */
   isNext(): boolean {
     return this.#share > 0 && this.#prng.chance(this.#share);
   }

@@ -5,10 +5,10 @@ import { drawClusterPlan } from "./plan.ts";
 import { type ClusterBug, canShow } from "./planted.ts";
 import { ClusterWorld, type ClusterWorldOptions } from "./world.ts";
 
-/** Result of a seed. */
+/** Result of the simulation of one seed. */
 export interface ClusterSeedResult {
   readonly seed: number;
-  /** Undefined if the seed succeeded. */
+  /** The error that ended the simulation; undefined if it passed. */
   readonly failure: unknown;
   /** Hash of all events. */
   readonly hash: number;

@@ -7,7 +7,7 @@ import { crc32 } from "../../../src/lib/checksum.ts";
 export class ClusterTrace {
   readonly lines: string[] = [];
   hash = 0;
-  /** Number of events so far, which is the time in the history. */
+  /** Number of events so far. The linearizability check uses it as its clock. */
   step = 0;
   now = 0;
   readonly #isKept: boolean;

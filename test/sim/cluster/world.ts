@@ -51,18 +51,18 @@ export class ClusterWorld {
   readonly nodes: readonly ClusterNode[];
   readonly addresses: readonly PeerAddress[];
   readonly ledger: Ledger;
-  /** For requests that use keys. */
+  /** Random number generator for key-value requests. */
   readonly keyPrng: Prng;
-  /** For requests that use the in-memory topic. */
+  /** Random number generator for requests to the in-memory topic. */
   readonly rocketPrng: Prng;
-  /** For requests that use work queues. */
+  /** Random number generator for work queue requests. */
   readonly queuePrng: Prng;
   readonly clients: Clients;
   readonly members: MemberClient;
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
   readonly bug: ClusterBug | undefined;
-  /** Milliseconds since the start. */
+  /** Simulated milliseconds since the start of the run. */
   now = 0;
   isHealed = false;
   readonly #invariants: Invariants;
@@ -206,13 +206,13 @@ export class ClusterWorld {
   said(node: ClusterNode, event: string, fields?: Readonly<Record<string, unknown>>): void {
     this.trace.about(node, event, fields === undefined ? "" : JSON.stringify(fields));
     if (event === "log_damaged") this.foundLoss(node, String(fields?.["what"]));
-    // If a crash prevents the node from moving the data away, the next start finds the same loss.
+    // If a crash prevents the node from quarantining its data, the next start finds the same loss.
     if (event === "data_quarantined") this.foundLoss(node, String(fields?.["message"]));
     // Only one sector is damaged at a time, and the copy from a peer has replaced it.
     if (event === "segment_repaired") node.hasRot = false;
   }
 
-  /** Handles a loss that a node has noticed, which must come from an injected fault. */
+  /** Handles data loss that a node has detected. An injected fault must explain the loss. */
   foundLoss(node: ClusterNode, message: string): void {
     claim(node.hasRot, `${node.id} lost what nobody took: ${message}`);
     node.isLossy = true;

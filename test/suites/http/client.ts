@@ -7,7 +7,7 @@ import { OpenApi } from "../../support/judge/open-api.ts";
 
 /** The server under test. */
 export interface ContractServer {
-  /** Without a slash at the end. */
+  /** Base URL of the server, without a trailing slash. */
   readonly url: string;
   stop(): Promise<void>;
 }
@@ -24,7 +24,7 @@ export const CONTRACT_SETTINGS = {
 export interface CallOptions {
   readonly body?: string | Uint8Array | object;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Null sends no `Authorization` header. */
+  /** The bearer token. With null, the request has no `Authorization` header. */
   readonly token?: string | null;
 }
 
@@ -66,7 +66,7 @@ export class ContractClient {
       method,
       redirect: "manual",
       headers: {
-        // `curl -d` sends this type for every body.
+        // `curl -d` sends this content type for every body.
         ...(sent !== undefined && { "content-type": "application/x-www-form-urlencoded" }),
         ...(token !== null && { authorization: `Bearer ${token}` }),
         ...headers,

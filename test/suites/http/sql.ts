@@ -144,7 +144,7 @@ export function sqlTests(client: () => ContractClient): void {
 
       const { json } = await sql({ sql: select, records_max: 4 });
 
-      // Two of each partition would be 2, 3, 4 and 5.
+      // The newest two records of each partition have the values 2, 3, 4 and 5.
       expect(json.rows).toEqual([[2], [3], [4], [5]]);
       expect(json.stats).toMatchObject({ records: 4, covers: "page" });
       expect(json.stats.tables[topic]).toEqual({
@@ -266,7 +266,7 @@ export function sqlTests(client: () => ContractClient): void {
         as({ sql: "select value from x", tables: { x: { topic: secret } } }),
         "forbidden",
       );
-      // It cannot find out which topics exist.
+      // A token that is limited to some topics cannot find out which other topics exist.
       await client().refused(as("select 1 from not_there"), "forbidden");
     });
   });

@@ -1,4 +1,4 @@
-// Answers of queries and joins that were once wrong or surprising, as small cases with the right values.
+// Regression tests for queries and joins whose results were once wrong or surprising.
 
 import { describe, expect, test } from "bun:test";
 import avsc from "avsc";
@@ -84,7 +84,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
 
       const json = await join(topic, topic, { dedupe_once: true });
 
-      // Both records with themselves, and one pair of the two.
+      // The self-join pairs each of the two records with itself, and once with the other.
       expect(json.rows).toHaveLength(3);
     });
 
@@ -202,7 +202,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
         min_mixed: 9,
         max_mixed: "10",
       });
-      // The text "none" beside numbers, in both measures.
+      // Both aggregates skip the text "none", because the field also contains numbers.
       expect(stats.not_measured).toBe(2);
     });
 

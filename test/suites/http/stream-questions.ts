@@ -1,4 +1,4 @@
-// What queries and joins can be asked: orders and limits, parts of the record, lists, more aggregates, filters in joins, and
+// Options of queries and joins: ordering and limits, parts of the record, lists, more aggregates, filters in joins, and
 // Confluent's framing.
 
 import { describe, expect, test } from "bun:test";

@@ -69,7 +69,7 @@ export class VolatileDisk {
     }
   }
 
-  /** @param behind Position after the last write that survives completely; write 0 is the torn one. */
+  /** Whether a sector survives. @param behind Position of its write relative to the torn write; negative: earlier. */
   #isKept(kind: Cut, behind: number, random: Prng): boolean {
     if (kind === "some sectors") return random.chance(0.5);
     if (kind === "a torn beginning") return behind < 0 || (behind === 0 && random.chance(0.5));

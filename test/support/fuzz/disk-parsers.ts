@@ -134,7 +134,7 @@ function itemsOf(files: ByteFiles): readonly string[] {
 }
 const STATE_ITEMS = new Set(itemsOf(FILES));
 
-/** A target that damages one file of a directory and then reads the whole directory. */
+/** A fuzz target that damages one file of a data directory and then reads the whole directory. */
 function directory(
   name: string,
   weight: number,

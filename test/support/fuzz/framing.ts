@@ -4,7 +4,7 @@
 /** A malformed or unusual request. */
 export interface Shape {
   readonly name: string;
-  /** `closed`: an error or nothing, then the connection ends. `waits`: the node waits for more bytes. */
+  /** Expected reaction. `closed`: an error or nothing, then the connection ends. `waits`: the node waits for more bytes. */
   readonly wanted: "closed" | "waits" | "anything";
   /**
    * @param inner A complete request that the node must not execute.
@@ -18,7 +18,7 @@ const GET = "GET ECHO HTTP/1.1\r\nHost: node\r\n";
 const CHUNKED = "Transfer-Encoding: chunked\r\n";
 const UPGRADE = `${GET}Connection: Upgrade`;
 
-/** What follows the request line and `CHUNKED`. The inner request follows each of them. */
+/** Chunked bodies, sent after the request line and `CHUNKED`. The smuggled request follows each of them. */
 const CHUNKS = {
   "chunks and a length": "Content-Length: 5\r\n\r\n0\r\n\r\n",
   "a chunk size of letters": "\r\nzz\r\n",
@@ -31,7 +31,7 @@ const CHUNKS = {
   "a request as trailer": "\r\n1\r\na\r\n0\r\n",
 };
 
-/** Headers that make the length of the body wrong or ambiguous. `SIZE` is the length of the inner request, which follows. */
+/** Headers that make the length of the body wrong or ambiguous. `SIZE` is the length of the smuggled request, which follows. */
 const HEADERS = {
   "two lengths": "Content-Length: 0\r\nContent-Length: SIZE",
   "two lengths, the longer first": "Content-Length: SIZE\r\nContent-Length: 0",
@@ -50,7 +50,7 @@ const HEADERS = {
   "a header without a colon": "Nothing\r\nContent-Length: 0, 1",
 };
 
-/** Transfer codings that are not allowed. A length, an empty chunk and the inner request follow. */
+/** Transfer codings that are not allowed. A length, an empty chunk and the smuggled request follow. */
 const CODINGS = {
   "a folded header": "\r\n chunked",
   "an unknown coding": " xchunked",
@@ -59,7 +59,7 @@ const CODINGS = {
   "a coding with a control byte": " \u000bchunked",
 };
 
-/** Unusual requests without an inner request. */
+/** Unusual requests that do not try to smuggle a second request. */
 const UNUSUAL = {
   "a huge chunk extension": `${POST}${CHUNKED}\r\n1;${"a".repeat(60_000)}\r\na\r\n0\r\n\r\n`,
   "lines that end with LF alone": `${GET}Authorization: Bearer fuzz\n\n`.replaceAll("\r", ""),

@@ -69,7 +69,7 @@ class Run {
   readonly #port: number;
   readonly #random: Prng;
   readonly #shapes = new Map<string, string>();
-  /** Appends to `fuzz.once`: the marker, and the offset in the reply. */
+  /** Records sent to the topic `fuzz.once`: the unique value of each, and the offset in its reply. */
   readonly #once = new Map<string, number | undefined>();
   #requests = 0;
   #slowest = { ms: 0, request: "" };

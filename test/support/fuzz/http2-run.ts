@@ -16,7 +16,7 @@ import { Canary } from "./normal-clients.ts";
 import { FuzzOracle } from "./reply-check.ts";
 import { demand, storedRecords } from "./stored-records.ts";
 
-/** Options of a run. A story is the content of one connection. */
+/** Options of a fuzzing run. A story is the sequence of frames that one connection sends. */
 export interface Http2FuzzOptions {
   readonly url: string;
   readonly pid: number;
@@ -33,7 +33,7 @@ export interface Http2FuzzOutcome extends ResourceUse {
   readonly stories: number;
   /** Number of header blocks from the node; most are replies. */
   readonly replies: number;
-  /** Number of stored records that stories sent. */
+  /** Number of stored records that fuzzed connections sent. */
   readonly records: number;
   readonly canaryRecords: number;
   /** Number of requests of the correct HTTP/2 client. */
@@ -43,12 +43,12 @@ export interface Http2FuzzOutcome extends ResourceUse {
 }
 
 const TOPIC = "fuzz.http2";
-/** Longest time for which a story waits for replies. */
+/** Longest time for which a fuzzed connection waits for replies. */
 const STORY_MS_MAX = 150;
 const ANSWER_MS_MAX = 30_000;
 const PAUSE_MS = 10;
 const PROGRESS_STORIES = 1000;
-/** Number of stories after which buffers and caches are full, so that later memory growth counts. */
+/** Number of fuzzed connections after which buffers and caches are full, so that later memory growth counts. */
 const WARM_STORIES = 200;
 
 export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2FuzzOutcome> {

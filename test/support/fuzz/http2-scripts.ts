@@ -5,7 +5,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { FLAG, FRAME, frame, SETTING, WINDOW_MAX } from "../../../src/load/http2-frames.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
-/** The content of one connection. */
+/** The frames that one fuzzed connection sends. */
 export interface Http2Story {
   readonly name: string;
   readonly bytes: Uint8Array;
@@ -250,7 +250,7 @@ const TELLERS: Readonly<Record<string, Teller>> = {
 
 export const STORY_NAMES: readonly string[] = Object.keys(TELLERS);
 
-/** Creates stories. */
+/** Generates the frames of fuzzed connections. */
 export class Http2Stories {
   readonly random: Prng;
   /** Bodies of produce requests; each is unique. */

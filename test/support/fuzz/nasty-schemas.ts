@@ -1,5 +1,5 @@
-// Schemas with records that ask for far more than a node may spend on them. Each of them must hit a limit: of values, of nesting,
-// of size, of memory or of time.
+// Malicious schemas and records that try to exhaust a node's resources. Each must hit a limit: on the number of values,
+// nesting, size, memory or time.
 
 import { deflateRawSync, zstdCompressSync } from "node:zlib";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -13,7 +13,7 @@ export interface NastyCase {
   /** The decoding options of the request. */
   readonly decode: object;
   readonly record: Uint8Array;
-  /** The errors that are right. */
+  /** The error codes with which the node may refuse this case. */
   readonly errors: readonly ErrorCode[];
 }
 
@@ -88,7 +88,7 @@ const invalid = (name: string, decode: object): NastyCase => ({
   name,
   decode: { type: "avro", ...decode },
   record: NOTHING,
-  // A join has the schema twice, which may be too much for one request.
+  // A join request contains the schema twice, which may exceed the limit for the body size.
   errors: ["invalid_schema", "payload_too_large"],
 });
 
@@ -130,7 +130,7 @@ function varint(value: number): number[] {
   return [...bytes, rest];
 }
 
-/** Messages in field 1 of each other. */
+/** Protobuf messages nested `depth` levels deep, each in field 1 of its parent. */
 function messagesInMessages(depth: number): Uint8Array {
   const parts: Buffer[] = [];
   for (let length = 0, i = 0; i < depth; i++) {
@@ -230,7 +230,7 @@ const AVRO_CASES: readonly ((random: Prng) => NastyCase)[] = [
       `an array of ${count} items without bytes`,
       recordOf([{ name: "a", type: { type: "array", items: emptyType(random) } }]),
       avro((to) => {
-        // A negative number of items is followed by the number of their bytes.
+        // In Avro, a negative item count is followed by the size of the block in bytes.
         const isNegative = random.chance(0.5);
         to.long(isNegative ? -count : count);
         if (isNegative) to.long(0);
@@ -358,6 +358,6 @@ const JSON_CASES: readonly ((random: Prng) => NastyCase)[] = [
   },
 ];
 
-/** A random case. */
+/** Picks a random malicious schema with its record. */
 export const nastyCase = (random: Prng): NastyCase =>
   oneOf(random, [...AVRO_CASES, ...PROTO_CASES, ...JSON_CASES])(random);

@@ -85,7 +85,7 @@ const shown = (bytes: Uint8Array): string =>
 const stackOf = (error: unknown): string =>
   error instanceof Error ? (error.stack ?? "").split("\n").slice(1, 6).join("\n") : "";
 
-/** Values for lengths, counts and positions. */
+/** Boundary values for lengths, counts and positions. */
 const EDGES = [
   0, 1, 2, 127, 128, 255, 256, 0x7f_ff_ff_ff, 0x80_00_00_00, 0xff_ff_ff_ff, 4096, 65_535,
 ];

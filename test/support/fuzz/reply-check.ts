@@ -15,7 +15,7 @@ const MAY_FAIL: ReadonlySet<string> = new Set([
   "timeout",
   "disk_full",
 ]);
-/** Errors that contain data of other clients. */
+/** Errors whose message may quote stored records, and therefore data from other requests. */
 const SHOWS_STORED: ReadonlySet<string> = new Set(["undecodable_record"]);
 
 /** Counts replies by status and collects faults. */

@@ -14,7 +14,7 @@ import {
   validValue,
 } from "./values.ts";
 
-/** A route of the document. */
+/** A route of the OpenAPI document. */
 export interface FuzzRoute {
   readonly method: string;
   readonly path: string;
@@ -23,7 +23,7 @@ export interface FuzzRoute {
     readonly in: "path" | "query";
     readonly schema: FuzzSchema;
   }[];
-  /** `bytes`: the body has no schema. */
+  /** Schema of the request body, or `bytes` for a body without a schema. */
   readonly body: FuzzSchema | "bytes" | undefined;
   readonly isOpen: boolean;
 }
@@ -31,12 +31,12 @@ export interface FuzzRoute {
 /** A request as bytes, with what its reply may contain. */
 export interface FuzzRequest {
   readonly method: string;
-  /** Path and query. */
+  /** Path and query string of the request. */
   readonly target: string;
   readonly bytes: Uint8Array;
   /** Unique text; no reply to another request may contain it. */
   readonly marker: string;
-  /** Errors whose message must contain the marker. */
+  /** Errors whose message must contain the request's unique text (`marker`). */
   readonly echoes: readonly string[];
 }
 
@@ -53,7 +53,7 @@ interface Document {
   readonly components: { readonly schemas: Readonly<Record<string, unknown>> };
 }
 
-/** All routes of a document. */
+/** All routes of an OpenAPI document. */
 export function routesOf(document: unknown): readonly FuzzRoute[] {
   const { paths, components } = document as Document;
   // Recursive schemas end at some depth.
@@ -85,7 +85,7 @@ export function routesOf(document: unknown): readonly FuzzRoute[] {
   );
 }
 
-/** Matches all markers. */
+/** Matches the unique texts (markers) that identify fuzzed requests. */
 export const MARKER = /q\d+q\d+q/g;
 
 /** Routes that affect the whole node. Dangerous requests to them get the token `fuzz`, which has no access. */
@@ -95,7 +95,7 @@ const LARGE = /^\/(swagger|openapi|docs|admin\/backup)/;
 /** The id of the node, and the wildcard for all topics. */
 const FORBIDDEN = /"node1"|node1|"\*"/;
 
-/** Creates requests. */
+/** Generates random requests for the HTTP fuzzer. */
 export class Requests {
   readonly #random: Prng;
   readonly #routes: readonly FuzzRoute[];
@@ -108,7 +108,7 @@ export class Requests {
     this.#seed = seed;
   }
 
-  /** Returns a new marker. */
+  /** Returns a new unique text, which identifies one request in replies and stored records. */
   marker(): string {
     return `q${this.#seed}q${++this.#count}q`;
   }
@@ -119,7 +119,7 @@ export class Requests {
     return LARGE.test(route.path) && this.#random.chance(0.9) ? this.any() : this.to(route);
   }
 
-  /** Creates a request without effect whose reply contains its marker. */
+  /** Creates a request without side effects whose reply echoes the request's unique text. */
   echo(): FuzzRequest {
     const marker = this.marker();
     const kind = this.#random.below(3);
@@ -130,7 +130,7 @@ export class Requests {
     return this.#finish("POST", produce, marker, ["topic_not_found"], Buffer.from(marker));
   }
 
-  /** Creates a request that appends the marker to a topic. */
+  /** Creates a request that appends a record with the unique value `marker` to a topic. */
   produce(topic: string, marker = this.marker()): FuzzRequest {
     const target = `/broker/topics/${topic}/produce?partition=0`;
     return this.#finish("POST", target, marker, [], Buffer.from(marker));

@@ -40,7 +40,7 @@ const SIMPLE_PROTO =
 
 const decoders = new Decoders(inflate);
 
-/** A target that decodes records of one format. */
+/** A fuzz target that decodes records of one format. */
 function records(
   name: string,
   spec: Parameters<Decoders["get"]>[0],

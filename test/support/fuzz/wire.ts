@@ -4,7 +4,7 @@
 /** A reply of the server. */
 export interface WireReply {
   readonly status: number;
-  /** Names are in lower case. */
+  /** Headers of the reply, with names in lower case. */
   readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
   /** The reply is a stream that has not ended. */

@@ -5,7 +5,7 @@
 
 interface Write {
   readonly calledAt: number;
-  /** Undefined if the client received no reply. */
+  /** Time of the reply; undefined if the client received none. */
   readonly returnedAt: number | undefined;
   /** `stored`: acknowledged as committed. `refused`: certainly not stored. `unknown`: may be stored now, later or never. */
   readonly outcome: "stored" | "refused" | "unknown";
@@ -53,7 +53,7 @@ export interface RaiseOperation extends Write {
   readonly value: number;
 }
 
-/** A read of such a number; -1 if it has no value. */
+/** A read of a number that only increases, such as a committed offset; -1 if it has no value. */
 export interface RegisterRead extends Read {
   readonly kind: "registerRead";
   readonly register: string;
@@ -75,7 +75,7 @@ export interface KeyWrite extends Write {
 export interface KeyRead extends Read {
   readonly kind: "keyRead";
   readonly key: string;
-  /** 0: the key has no value. */
+  /** The version of the key that was read; 0: the key has no value. */
   readonly cas: number;
   /** The value, if the reply contained it. */
   readonly value?: string | undefined;
@@ -133,11 +133,11 @@ function checkIdentities(operations: readonly Operation[], faults: string[]): vo
   }
 }
 
-/** An operation with its time and its position in the order. */
+/** An operation with its real-time interval and its position in the linearization order. */
 interface Span {
   readonly what: string;
   readonly calledAt: number;
-  /** `Infinity`: the operation may take effect at any later time. */
+  /** Time of the reply. `Infinity`: the operation may take effect at any later time. */
   readonly returnedAt: number;
   /** Start position. An operation that returned before this one began must not end behind it. */
   readonly from: number;
@@ -406,7 +406,7 @@ function checkRegister(
     } else if (operation.outcome === "stored" && operation.returnedAt !== undefined) {
       const { returnedAt } = operation;
       const what = `the raise to ${value}`;
-      // A raise to a lower number than the current one has no effect, which is correct.
+      // A write of a lower number than the current one correctly has no effect.
       spans.push({ what, calledAt, returnedAt, from: value, to: value, isStaleAllowed: true });
     }
   }

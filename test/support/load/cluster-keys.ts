@@ -23,7 +23,7 @@ type KeyFields = ReplyFields & {
   readonly current?: number;
   readonly value?: string;
   readonly deleted?: boolean;
-  /** In the reply to a transaction. */
+  /** The new versions of the keys, in the reply to a transaction. */
   readonly kv?: readonly { readonly cas: number }[];
 };
 

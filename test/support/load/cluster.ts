@@ -44,7 +44,7 @@ interface Write {
   readonly body: string;
   readonly records: number;
   readonly hasKey: boolean;
-  /** If undefined, the node chooses. */
+  /** Partition to write to. If undefined, the node chooses one. */
   readonly partition: number | undefined;
   readonly calledMs: number;
 }
@@ -302,7 +302,7 @@ export class ClusterLoad implements AsyncDisposable {
     const partition = random.below(partitions);
     const end = this.#ends[partition] ?? 0;
     if (end === 0) return;
-    // Some commits go back, which has no effect.
+    // Some commits name an offset below the committed one, which has no effect.
     const offset = random.chance(0.2) ? random.below(end) : end - 1;
     this.oracle.commitAsked(partition, offset);
     const body = JSON.stringify({ topic, group: GROUP, partition, offset });

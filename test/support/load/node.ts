@@ -13,7 +13,7 @@ import {
 } from "../process/node-client.ts";
 
 const BATCH_RECORDS_MAX = 40;
-/** Long keys make state files grow, so that the node merges them soon. */
+/** Long idempotency keys make state files grow, so that the node merges them soon. */
 const KEY_CHARS = 200;
 const SMALL_BYTES_MAX = 500;
 const REACH_MS_MAX = 60_000;
@@ -124,7 +124,7 @@ export class Load {
     return { id, target, values: recordValues(id, count, bytes), isBatch };
   }
 
-  /** Returns undefined if the outcome is unknown. */
+  /** Sends one write. Returns undefined if its outcome is unknown. */
   async #send(url: string, request: Request): Promise<WriteReply | undefined> {
     const { id, target, values, isBatch } = request;
     const { oracle } = this.#options;
@@ -154,7 +154,7 @@ export class Load {
     const partition = random.below(partitions);
     const end = this.#ends[partition] ?? 0;
     if (end === 0) return true;
-    // Some commits go back, which has no effect.
+    // Some commits name an offset below the committed one, which has no effect.
     const offset = random.chance(0.2) ? random.below(end) : end - 1;
     oracle.commitAsked(partition, offset);
     try {

@@ -19,7 +19,7 @@ export interface Workload {
   prepare?(ask: Ask): Promise<void>;
   /** Runs one step of a client. */
   act(ask: Ask, random: Prng, number: number): Promise<void>;
-  /** Milliseconds after which all its keys must have expired; undefined if they do not expire. */
+  /** Milliseconds after which all keys of the workload must have expired; undefined if they never expire. */
   readonly expiresMs?: number;
 }
 

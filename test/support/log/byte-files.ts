@@ -85,11 +85,11 @@ export class ByteFiles implements Files {
   }
 
   syncDirectory(): void {
-    // Memory loses nothing.
+    // An in-memory directory has nothing to sync.
   }
 
   keepRoom(): void {
-    // There is always free space.
+    // An in-memory directory never fills up, so it reserves no space.
   }
 
   giveRoom(): boolean {

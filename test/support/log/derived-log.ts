@@ -11,7 +11,7 @@ import { TopicsState } from "../../../src/topics/mod.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, SegmentBuilder } from "./segment-builder.ts";
 
-/** Writes segments, derives a delta from each, and merges deltas into bases. */
+/** Writes segments, saves the state changes of each as a delta file, and merges deltas into snapshots (bases). */
 export class DerivedLog {
   readonly files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
   /** Names of the current state files, oldest first. */
@@ -26,7 +26,7 @@ export class DerivedLog {
     this.segment = new SegmentBuilder(1, { fileBytes });
   }
 
-  /** Ends the current segment unless it is empty: applies its entries and derives a delta. */
+  /** Ends the current segment unless it is empty: applies its entries and saves its state changes as a delta file. */
   endSegment(applier?: Applier): void {
     const { files, segment } = this;
     const { sequence, salt, position, previous, chain } = segment;
@@ -49,7 +49,7 @@ export class DerivedLog {
     this.segment = new SegmentBuilder(sequence + 1, { chain, fileBytes: this.#fileBytes });
   }
 
-  /** Merges the oldest `count` deltas into a new base. Returns false if there are no deltas. */
+  /** Merges the oldest `count` delta files into a new state snapshot (base). Returns false if there are no deltas. */
   merge(count: number): boolean {
     const deltas = this.names.filter((name) => name.endsWith("delta"));
     if (deltas.length === 0) return false;

@@ -48,7 +48,7 @@ export function encodeRecords(values: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** Encodes the entry that follows `chain`. Returns its bytes and the new end of the chain. */
+/** Encodes the entry that continues the checksum chain `chain`. Returns its bytes and the new end of the chain. */
 export function encodeEntry(
   parts: EntryParts,
   chain: ChainEnd,

@@ -66,7 +66,7 @@ export async function introducePair(
   await untilTrue("both are connected", () => isLinkedPair(one, other));
 }
 
-/** Does the same without waiting for the connection. */
+/** Like `introducePair`, but does not wait for the connection. */
 export function knowPair(one: PeerNode, other: PeerNode, through = other.transport.port): void {
   const host = "127.0.0.1";
   one.transport.setPeers([{ nodeId: other.listener.id, host, port: through }]);

@@ -10,7 +10,7 @@ export interface ReplyFields {
   readonly ok?: boolean;
   readonly error?: string;
   readonly outcome?: string;
-  /** In replies of `/ready`. */
+  /** Why the node is not ready, in replies of `/ready`. */
   readonly reason?: string;
   readonly synced?: boolean | null;
   readonly duplicate?: boolean;

@@ -23,11 +23,11 @@ const ASK_MS_MAX = 5000;
 const REPORT_LINES = 25;
 
 export interface ClusterOptions {
-  /** Number of listed nodes; default 3. */
+  /** Number of nodes in the initial node list; default 3. */
   readonly nodes?: number;
   /** Additional nodes that have an address but are not in the node list of the others. */
   readonly spares?: number;
-  /** Only namespaces allow cut connections. Default: loopback. */
+  /** The kind of network; default loopback. Network partitions need `namespaces`. */
   readonly network?: "loopback" | "namespaces";
   /** Mutual TLS between nodes. Default: whether the environment has `TLS=1`. */
   readonly isTls?: boolean;
@@ -280,7 +280,7 @@ export class Cluster implements AsyncDisposable {
     }
   }
 
-  /** Ends all cuts. */
+  /** Heals all network partitions. */
   heal(): void {
     this.#network.heal();
   }
@@ -354,7 +354,7 @@ export class Cluster implements AsyncDisposable {
         signal: AbortSignal.timeout(CLUSTER_MS_MAX),
       });
       const fields = (await reply.json()) as ReplyFields;
-      // Clients repeat a request that fails temporarily, too.
+      // Retry after a temporary failure, as a real client would.
       if (fields.error === "change_in_progress" || reply.status === 503) return undefined;
       return { status: reply.status, fields };
     });

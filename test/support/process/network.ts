@@ -12,7 +12,7 @@ export interface ClusterNetwork extends Disposable {
   readonly wrapper: (node: number) => readonly string[];
   /** Drops all packets from one node to another. Only possible if `canCut`. */
   readonly cut: (from: number, to: number) => void;
-  /** Ends all cuts. */
+  /** Heals all network partitions. */
   readonly heal: () => void;
 }
 
@@ -120,7 +120,7 @@ export function namespaceNetwork(nodes: number): ClusterNetwork {
           "link set lo up",
           `addr add ${host(node + 1)}/24 dev eth0`,
           "link set eth0 up",
-          // Ethernet addresses are static, so there are no ARP requests. A cut replaces one of these entries.
+          // Static ARP entries avoid ARP requests. A network partition replaces one of these entries.
           ...all.filter((to) => to !== node).map((to) => neighbour(to, macOf(to))),
         ],
       );

@@ -8,7 +8,7 @@ export const NETWORK_TOKEN = "token-of-nodes-with-an-address";
 /** The token of a test node. */
 export const tokenOf = (url: string): string =>
   isLoopbackAuthority(new URL(url).host) ? "dev" : NETWORK_TOKEN;
-/** Headers with that token. */
+/** Request headers with the token of the node at `url`. */
 export const headersOf = (url: string) => ({ authorization: `Bearer ${tokenOf(url)}` });
 
 const PAGE_RECORDS = 1000;
@@ -40,7 +40,7 @@ interface WriteFields {
 /** Options of a write. */
 export interface WriteTarget {
   readonly topic: string;
-  /** If undefined, the node chooses. */
+  /** Partition to write to. If undefined, the node chooses one. */
   readonly partition?: number | undefined;
   readonly idempotencyKey?: string | undefined;
   readonly timeoutMs?: number;

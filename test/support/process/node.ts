@@ -17,12 +17,12 @@ const LINES_KEPT = 2000;
 /** The fields of a log line that tests read. */
 export interface LogLine {
   readonly event?: string;
-  /** In a fatal line: a name of `EXIT_CODES`. */
+  /** Why the node exited, in a fatal log line: a key of `EXIT_CODES`. */
   readonly reason?: string;
   readonly message?: string;
-  /** In a `started` line. */
+  /** The URL of the node, in a `started` log line. */
   readonly url?: string;
-  /** A line that is not JSON. */
+  /** The raw text of a log line that is not JSON. */
   readonly text?: string;
 }
 
@@ -32,7 +32,7 @@ export interface Exit {
 }
 
 export interface NodeOptions {
-  /** Default: a free port. */
+  /** HTTP port of the node. Default: a free port. */
   readonly port?: number;
   readonly dataDir: string;
   /** Settings. Of the environment of the tests, the node receives only paths and `RF_HTTP_THREADS`. */
@@ -49,7 +49,7 @@ export interface NodeProcess extends AsyncDisposable {
   readonly pid: number;
   /** The newest `LINES_KEPT` log lines, oldest first. */
   readonly lines: readonly LogLine[];
-  /** Number of log lines so far, without those about slow turns: a busy machine has many of them. */
+  /** Number of log lines so far, except warnings about a slow event loop: a busy machine causes many of them. */
   readonly lineCount: () => number;
   readonly exited: Promise<Exit>;
   readonly isAlive: () => boolean;

@@ -20,7 +20,7 @@ export const mainThreadMs = (pid: number): number =>
 /** Number of open file descriptors. */
 export const descriptors = (pid: number): number => readdirSync(`/proc/${pid}/fd`).length;
 
-/** What a process used before and after a run. */
+/** Memory and file descriptors of a process before and after a test run. */
 export interface ResourceUse {
   readonly startMebibytes: number;
   readonly endMebibytes: number;

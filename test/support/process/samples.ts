@@ -8,10 +8,10 @@ import { program, type RunningNode, startNode, waitUntil, within } from "./node.
 
 /** A code block of a page. */
 export interface Block {
-  /** The word after the fence. */
+  /** The language tag after the opening code fence. */
   readonly kind: string;
   readonly body: string;
-  /** Whether only empty lines separate it from the block before. */
+  /** Whether only empty lines separate this code block from the previous one. */
   readonly isOutput: boolean;
 }
 
@@ -27,17 +27,17 @@ export interface Sample {
 export interface Output {
   readonly status: number;
   readonly printed: string;
-  /** The first output of its endless commands. */
+  /** The first output of the sample's commands that run until they are interrupted. */
   readonly followed: string;
 }
 
 /** Commands that run until somebody stops them. */
 const ENDLESS: readonly {
-  /** Matches the command. Its group is a topic or a namespace. */
+  /** Matches the command. The capture group is a topic or a namespace. */
   readonly command: RegExp;
   /** A request that makes the command print something. */
   readonly cause?: (name: string) => readonly [method: string, path: string];
-  /** What the command prints then. */
+  /** Text that the command must print. */
   readonly shows: string;
 }[] = [
   {
@@ -103,7 +103,7 @@ export async function runSamples(samples: readonly Sample[]): Promise<readonly O
       ...process.env,
       PATH: `${programs}:${process.env["PATH"]}`,
       AYDER_URL: node.url,
-      // For nodes that samples start.
+      // Nodes that a sample starts listen on a free port.
       RF_HTTP_ADDR: "127.0.0.1:0",
     },
     adapt: (script: string) =>

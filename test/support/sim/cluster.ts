@@ -118,7 +118,7 @@ export class SimCluster {
     this.network.block(other.id, one.id);
   }
 
-  /** Ends all blocks. */
+  /** Heals all network partitions. */
   heal(): void {
     for (const { id } of this.nodes)
       for (const other of this.nodes) this.network.unblock(id, other.id);

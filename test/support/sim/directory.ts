@@ -7,7 +7,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { FileError, type Files } from "../../../src/log/disk.ts";
 import { SimFile, type Survival } from "./file.ts";
 
-/** Simulates the end of the machine inside an operation. The program never catches it. */
+/** Thrown to simulate a power failure inside a file operation. Production code never catches it. */
 export class SimCrash extends Error {
   override readonly name = "SimCrash";
 }
@@ -279,7 +279,7 @@ export class SimDirectory implements Files {
     this.#durableNames = new Map(this.#names);
   }
 
-  /** Called after a change, which a crash may keep or lose, and before a sync, which a crash prevents. */
+  /** A point at which the power may fail: after a change, which may or may not survive, or just before a sync. */
   #primitive(): void {
     this.#primitivesUntilCrash -= 1;
     if (this.#primitivesUntilCrash <= 0) throw new SimCrash("The power failed in a file primitive");

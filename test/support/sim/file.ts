@@ -21,7 +21,7 @@ export class SimFile {
   readonly #sectorBytes: number;
   /** The content that readers see; zeros after `#size`. */
   #content = new Uint8Array(0);
-  /** All bytes from here on are zeros, which nobody needs to copy. */
+  /** Position from which the file contains only zeros, which need not be copied. */
   #zerosFrom = 0;
   #size = 0;
   #durableSize = 0;

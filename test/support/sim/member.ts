@@ -57,7 +57,7 @@ export class SimMember {
   /** All log lines. */
   readonly said: { readonly event: string; readonly fields: Readonly<Record<string, unknown>> }[] =
     [];
-  /** Replies to each produce request by its waiter, in order. */
+  /** Replies to each produce request in order, by request id (`waiter`). */
   readonly outcomes = new Map<number, (Stored | { readonly refused: Refusal })[]>();
   readonly #cluster: SimCluster;
   readonly #index: number;
@@ -110,7 +110,7 @@ export class SimMember {
     return new NodeProbe(this.broker, this.disk.kind, this.disk.syncLatencyUs);
   }
 
-  /** Whether the log contains this event. */
+  /** Whether the node has logged this event. */
   hasSaid(event: string): boolean {
     return this.said.some((line) => line.event === event);
   }
@@ -285,7 +285,7 @@ export class SimMember {
 
   // -- for tests
 
-  /** Sends a produce request and returns its waiter. An immediate error is also an outcome. */
+  /** Sends a produce request and returns its id (`waiter`). An immediate error is also recorded in `outcomes`. */
   send(
     topicId: number,
     body: Uint8Array | string,

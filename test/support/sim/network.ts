@@ -26,7 +26,7 @@ const UNSENT_BYTES_MAX = 1_048_576;
 const WINDOW_BYTES_MIN = 65_536;
 const WINDOW_BYTES_MAX = 4_194_304;
 const CLOG_MS_MAX = 2000;
-/** One gigabit per second. */
+/** Transmission time of one byte, at one gigabit per second. */
 const MS_PER_BYTE = 8e-6;
 /** Time without messages after which a side closes the connection. */
 const SILENCE_MS_MIN = 1000;
@@ -131,7 +131,7 @@ export class SimNetwork {
     }
   }
 
-  /** Ends a block. Connections that did not break meanwhile continue. */
+  /** Heals the network partition from one node to another. Connections that have not timed out resume. */
   unblock(from: string, to: string): void {
     if (!this.#blocked.delete(`${from} ${to}`)) return;
     const isWhole = !this.#isBlocked(to, from);
@@ -418,7 +418,7 @@ class SimTransport implements Transport {
   hello: PeerHello | undefined;
   #lastIndex: () => number = () => 0;
   isDead = false;
-  /** Whether an event happened inside a method, so that `onWake` is still due. */
+  /** Whether an event happened inside a method of the transport, so that `onWake` must still be called. */
   isWakeOwed = false;
   /** Time of the next connection attempt for each peer. */
   readonly peers = new Map<string, number>();
@@ -438,7 +438,7 @@ class SimTransport implements Transport {
     this.#network = network;
   }
 
-  /** The greeting of this node on a new connection. */
+  /** The handshake message that this node sends on a new connection. */
   get says(): PeerHello | undefined {
     return this.hello && { ...this.hello, lastIndex: this.#lastIndex() };
   }
@@ -538,7 +538,7 @@ class SimTransport implements Transport {
     this.peers.clear();
   }
 
-  /** Whether a node with this greeting may connect. */
+  /** Whether a node with this handshake message may connect. */
   lets(hello: PeerHello): boolean {
     const mine = this.hello?.clusterId ?? "";
     const isOther = mine !== "" && hello.clusterId !== "" && mine !== hello.clusterId;

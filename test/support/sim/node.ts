@@ -42,14 +42,14 @@ export interface SimNodeOptions {
   readonly limits?: Partial<LogLimits>;
   readonly settings?: { readonly idempotencyTtlMs: number; readonly idempotencyKeysMax: number };
   readonly rocket?: RocketLimits;
-  /** Default: the newest feature level. */
+  /** Highest feature level of the log that the node supports. Default: the newest one. */
   readonly featureLevelMax?: number;
   readonly brokerLimits?: Partial<typeof BROKER_LIMITS>;
   readonly keyMemoryBytesMax?: number;
   readonly tuning?: NodeTuning;
   /** Receives the outcomes of writes; default: `outcomes`. */
   readonly sink?: ProduceSink;
-  /** Schedules a turn, for a node that real events control. By default, `until` runs the turns. */
+  /** Schedules a turn of the event loop, for a node that real events drive. By default, `until` runs the turns. */
   readonly requestTurn?: () => void;
 }
 
@@ -73,20 +73,20 @@ export class TestClock {
   readonly wallMs = (): number => this.wall;
   readonly monotonicMs = (): number => this.monotonic;
 
-  /** Advances both clocks. */
+  /** Advances the wall clock and the monotonic clock. */
   pass(elapsedMs: number): void {
     this.monotonic += elapsedMs;
     this.wall += elapsedMs;
   }
 }
 
-/** A node from one start to its end. */
+/** One run of a simulated node, from its start until it stops or crashes. */
 export class SimNode {
   readonly disk: SimDisk;
   readonly clock: TestClock;
   readonly replica: Replica;
   readonly broker: Broker;
-  /** By waiter. */
+  /** Outcomes of writes, by request id (`waiter`). */
   readonly outcomes = new Map<number, ProduceOutcome>();
   isTurnRequested = false;
   /** Called after each step of `until`: a turn, a disk operation or a tick. */
@@ -158,7 +158,7 @@ export class SimNode {
     throw new Error("The node does not get there");
   }
 
-  /** Runs the node until all work is done, including the idle frame and background work. */
+  /** Runs the node until it is idle: background work is done, and an empty frame marks the last write as synced. */
   rest(): void {
     for (let i = 0; i < 5; i++) {
       this.until(() => this.replica.isIdle && this.disk.pending === 0 && !this.isTurnRequested);
@@ -200,7 +200,7 @@ export class SimNode {
     return this.good(this.broker.createTopic(request)).topicId;
   }
 
-  /** Sends a produce request and returns its waiter. An immediate error is also an outcome. */
+  /** Sends a produce request and returns its id (`waiter`). An immediate error is also recorded in `outcomes`. */
   send(
     topicId: number,
     body: Uint8Array | string,
@@ -255,7 +255,7 @@ export class SimNode {
     return this.outcome(this.sendKeys(changes));
   }
 
-  /** Changes keys in one transaction and returns its waiter. An immediate error is also an outcome. */
+  /** Changes keys in one transaction and returns the request id. An immediate error is also recorded in `outcomes`. */
   sendKeys(changes: readonly KeyStep[]): number {
     const waiter = this.#nextWaiter++;
     const encoder = new TextEncoder();

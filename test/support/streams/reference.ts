@@ -210,7 +210,7 @@ const sumOf = (values: readonly unknown[]): { sum: number | bigint | null; avg: 
   return { sum: sum + 0, avg: sum / numbers.length + 0 };
 };
 
-/** The extreme number, if there are numbers, otherwise the extreme text. */
+/** The minimum or maximum of the numbers among the values, or of the texts if there are no numbers. */
 function extreme(values: readonly unknown[], direction: number): unknown {
   if (values.some(isReallyNumber))
     return values
@@ -224,7 +224,7 @@ function extreme(values: readonly unknown[], direction: number): unknown {
 interface TwinGroup {
   readonly id: string;
   readonly values: readonly Value[];
-  /** Start and end of the window. In a session they follow from the times. */
+  /** Start and end of the window. For a session window, the times of its records determine them. */
   readonly start: number;
   readonly end: number;
   readonly members: { readonly time: number; readonly record: Fields }[];

@@ -59,7 +59,7 @@ export async function fillTable(
   await connection.run(`insert into ${name} values ${values.join(",")}`);
 }
 
-/** Something in a request, and the same in SQL. */
+/** A part of a query request, with its SQL equivalent. */
 export interface Both<T> {
   readonly ours: T;
   readonly sql: string;
@@ -131,12 +131,12 @@ const condition = fc.letrec<{ readonly any: Both<Condition> }>((tie) => ({
   ),
 })).any;
 
-/** A filter. */
+/** A random filter, with its SQL equivalent. */
 export const filter: fc.Arbitrary<Both<Condition[]>> = fc
   .array(condition, { maxLength: 2 })
   .map((list) => ({ ours: list.map(({ ours }) => ours), sql: joined(list, "and", "true") }));
 
-/** An order by any of these fields, in which null is last. */
+/** A random sort order over these fields, with nulls last. */
 export const orderBy = (fields: readonly string[]) =>
   fc
     .uniqueArray(fc.record({ field: fc.constantFrom(...fields), desc: fc.boolean() }), {
@@ -160,6 +160,6 @@ export async function rowsOf(
   return result.getRows().map((row) => row.map((value) => (value === null ? null : String(value))));
 }
 
-/** A value of a reply like `rowsOf` shows it. Numbers have no zeros at the end. */
+/** Formats a value of a reply as `rowsOf` does. Numbers have no trailing zeros. */
 export const shown = (value: Value | undefined): string | null =>
   value === null || value === undefined ? null : String(value);

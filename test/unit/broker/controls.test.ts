@@ -7,7 +7,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };
 
-/** Writes until the log has been merged into a base file, then restarts the node from it after a crash. */
+/** Writes until the log has been merged into a state snapshot (base file), then crashes and restarts the node. */
 function viaBase(node: SimNode, topic: number): SimNode {
   for (let i = 0; i < 30; i++) node.produce(topic, new Uint8Array(8000));
   node.rest();

@@ -6,13 +6,13 @@ import { expect, test } from "bun:test";
 import { KeyValues } from "../../../src/broker/key-values.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
-/** With these settings, every deletion raises the floor. */
+/** With these settings, every deletion raises the namespace's floor: the `cas` above which new keys start. */
 const OPTIONS: SimNodeOptions = { tuning: { broker: { tombstonesMin: 0, tombstonesShare: 1e9 } } };
 
 const put = (key: string, ttlMs = 0) => ({ namespace: "n", key, value: "v", ttlMs });
 const end = (key: string) => ({ namespace: "n", key, value: undefined, ttlMs: 0 });
 
-/** Writes a key again just after it expired, when the floor of its namespace is already above its old `cas`. */
+/** Rewrites a key just after it expired, when the minimum `cas` of its namespace already exceeds the key's old one. */
 function renewExpired(node: SimNode): void {
   node.outcome(node.sendKeys([put("old", 1000)]));
   for (let i = 0; i < 5; i++) node.outcome(node.sendKeys([put("busy")]));

@@ -82,7 +82,7 @@ describe("an idempotency key", () => {
       [2, 1],
     ];
     expect([1, 2, -1].map((partition) => told(send(partition)))).toEqual(again);
-    // After a restart from the log, and then from derived files.
+    // Check again after a restart that replays the log, and after one that loads the saved state.
     node = node.crashed(settings);
     expect([1, 2, -1].map((partition) => told(send(partition)))).toEqual(again);
     for (let i = 0; i < 30; i++) node.produce(topic, new Uint8Array(8000));

@@ -86,7 +86,7 @@ describe("a work queue", () => {
 
     jobs.node.good(broker.queues.delete("jobs", "g"));
 
-    // Otherwise it could still copy the message to the dead letters.
+    // The deleted queue must forget the message, or it could still copy it to the dead-letter topic.
     expect(queue?.messages.find(0, 0)).toBeUndefined();
   });
 

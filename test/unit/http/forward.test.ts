@@ -1,4 +1,4 @@
-// A node with `RF_HA_WRITES=forward` sends what only the leader can answer to the leader.
+// A node with `RF_HA_WRITES=forward` proxies to the leader all requests that only the leader can answer.
 
 import { expect, test } from "bun:test";
 import { request } from "node:http";

@@ -7,7 +7,7 @@ import { heldReply } from "../../../src/http/held-reply.ts";
 import { ReplyMemory } from "../../../src/http/reply-memory.ts";
 import type { HttpServices } from "../../../src/http/services.ts";
 
-/** The services that a held reply needs. `expire` simulates a client that has read nothing for too long. */
+/** Fake dependencies of a buffered reply. `expire` simulates a client that has read nothing for too long. */
 function services(bytesMax: number) {
   const alarms = new Set<() => void>();
   const after = (_ms: number, call: () => void) => {

@@ -71,7 +71,7 @@ test("the threads start when several writes wait, and no write is refused or los
   await Promise.all(clients);
 
   expect(node.broker.partition(1, 0).nextOffset).toBe(sent);
-  // A stream that began before goes on.
+  // A stream that was opened before the HTTP threads started must continue.
   const last = `id: ${sent - 1}\n`;
   let seen = "";
   for await (const piece of tail.body ?? []) {
@@ -187,7 +187,7 @@ test("requests of clients that leave while the log's thread is busy do not pile 
   expect(Bun.spawnSync(clients).exitCode).toBe(0);
 
   expect((await post(`${node.url}/kv/%6E/last`, "x")).status).toBe(200);
-  // These reads exceed the window, too. Their clients wait, so all are answered.
+  // These reads also exceed the limit for requests in flight between threads. Their clients wait, so all are answered.
   const reads = Array.from({ length: 300 }, (_, i) => call(`${node.url}/kv/n/k${i}`));
   const stored = (await Promise.all(reads)).filter(({ ok }) => ok).length;
   expect(stored).toBeLessThanOrEqual(64);

@@ -1,4 +1,4 @@
-// Bodies with members that their route does not know are refused, and the message helps to find the mistake.
+// JSON bodies with unknown fields are refused, with a message that helps to find the mistake.
 
 import { expect, test } from "bun:test";
 import { checkJson } from "../../../src/http/schemas/check.ts";

@@ -55,7 +55,7 @@ test("without a majority, all other writes than produce return a timeout with an
   const topic = await client.topic();
   await client.post(`/broker/topics/${topic}/produce?partition=0&timeout_ms=30000`, "a");
   server.disk.isStalled = true;
-  // A node without peers would complete these immediately.
+  // A single node would complete these admin requests immediately, so make them hang.
   const never = () => new Promise<never>(() => undefined);
   const others = { promoteNode: never, removeNode: never, transferLeadership: never };
   Object.assign(server.broker, { ...others, collect: never });

@@ -21,6 +21,6 @@ test("close() does not wait for a background job that does not end", async () =>
   await disk.close();
 
   expect(performance.now() - begun).toBeWithin(1500, 10_000);
-  // Opening the pipe for writing unblocks the thread. With both directions, this works even without a reader.
+  // Opening the pipe for writing unblocks the thread. In read-write mode, the open succeeds even without a reader.
   closeSync(openSync(join(path, "stuck"), "r+"));
 });

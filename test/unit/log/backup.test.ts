@@ -254,7 +254,7 @@ describe("a node", () => {
   });
 });
 
-/** Disk jobs of this kind never complete. */
+/** Makes all disk jobs of this kind hang forever. */
 function hold(node: SimNode, kind: string): void {
   const run = node.disk.run.bind(node.disk);
   node.disk.run = (job, token) => {

@@ -36,7 +36,7 @@ const record = (bytes: number, baseOffset = 0): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(7)] }],
 });
 
-/** A segment of `writes` writes with one entry each. An idle frame at its end marks them as synced. */
+/** A segment of `writes` writes with one entry each. An empty frame at its end marks them as synced. */
 function segmentOf(sequence: number, writes: number, options = {}): SegmentBuilder {
   const built = new SegmentBuilder(sequence, options);
   for (let i = 0; i < writes; i++) built.write([EMPTY]);
@@ -256,7 +256,7 @@ describe("the open log", () => {
 });
 
 describe("the sealed log", () => {
-  /** Two sealed segments, of which only the first has derived files, and an open one. */
+  /** Two sealed segments, of which only the first has its index and delta file, and an open segment. */
   function sealedLog(): { files: SimDirectory; first: SegmentBuilder; second: SegmentBuilder } {
     const first = segmentOf(1, 2);
     const second = segmentOf(2, 2, { chain: first.chain });

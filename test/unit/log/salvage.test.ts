@@ -32,7 +32,7 @@ function found(node: SimNode): { readonly records: readonly string[]; readonly d
   return { records: records.sort(), damaged: salvage.damagedPlaces };
 }
 
-/** A node whose log has several segments, archives and a base. */
+/** A node whose log has several segments, archives and a state snapshot (base file). */
 function written(): { readonly node: SimNode; readonly expected: readonly string[] } {
   const node = SimNode.ready(simDisk(), SMALL);
   const kept = node.topic("kept", 2);

@@ -17,7 +17,7 @@ const record = (bytes: number, baseOffset: number): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(9)] }],
 });
 
-/** Three writes of 1, 2 and 1 entries, and an idle frame. */
+/** Three writes of 1, 2 and 1 entries, and an empty frame that marks them as synced. */
 const built = (): SegmentBuilder =>
   new SegmentBuilder(1)
     .write([record(100, 0)])

@@ -25,7 +25,7 @@ const HEADER = {
   topicIdMax: 77,
 };
 
-/** A file with this number of keyed items and window items. They are deletions of the topics 1, 2, 3, and so on. */
+/** A state file with this many items in each of its two sections. The items delete the topics 1, 2, 3, and so on. */
 function written(keyed: number, window: number): SimDirectory {
   const files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
   const writer = new StateFileWriter(files, "f");

@@ -1,4 +1,4 @@
-// The limit for unauthenticated connections: a source that opens many of them replaces only its own.
+// The limit for unauthenticated connections: a source that opens too many evicts only its own connections.
 
 import { expect, test } from "bun:test";
 import { Link, type LinkEvents } from "../../../src/peers/link.ts";

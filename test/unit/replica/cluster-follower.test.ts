@@ -158,7 +158,7 @@ test("all appends that arrive during a disk write share the next write and its s
   const { entries } = follower.replica.log.probe;
 
   expect(follower.replica.raft.lastIndex - before).toBeGreaterThanOrEqual(50);
-  // One write is already in progress.
+  // One disk write was already in progress when the disk stalled.
   follower.disk.isStalled = false;
   cluster.until(() => follower.replica.log.syncedIndex === follower.replica.raft.lastIndex);
 

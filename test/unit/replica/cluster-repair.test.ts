@@ -13,7 +13,7 @@ const RECORDS = 40;
 /** With little memory, reads go to the disk, where they find the damage. */
 const LITTLE_MEMORY = { tailBytes: 1 << 15, slabBytes: 1 << 15 };
 
-/** A cluster with several derived segments. */
+/** A cluster with several sealed and indexed segments. */
 function filled(
   scrubPassMs = 1e12,
   seed = 1,
@@ -25,7 +25,7 @@ function filled(
   return { cluster, topic };
 }
 
-/** The name of a derived segment of a node; 0 is the first one. */
+/** The name of a sealed and indexed segment of a node; 0 is the first one. */
 function segmentOf(node: SimMember, i = 0): string {
   const segment = node.replica.log.segments.all()[i];
   if (segment?.isDerived !== true) throw new Error(`Segment ${i} is not derived`);
@@ -107,7 +107,7 @@ test("damage in a segment without entries does not delay other repairs", () => {
   node.start();
   cluster.until(() => node.hasSaid("files_installed"));
   cluster.until(() => node.hasReplica);
-  // While the node is cut off, it writes an idle frame. The next entries do not fit after it.
+  // While the node is cut off and idle, it appends an empty frame. The next entries no longer fit into the segment.
   cluster.isolate(node);
   cluster.pass(300);
   const { active } = node.replica.log.segments;

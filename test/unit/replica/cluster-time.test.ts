@@ -88,7 +88,7 @@ test("a new leader sets the log's clock forward to its own if a majority of the 
   writeFor(cluster, topic, 500);
   expect(aheadMs(cluster, first)).toBeLessThan(600);
   handTo(cluster, first);
-  // Which clock the new leader compares first is random.
+  // The new leader compares its clock with those of its peers in random order, so wait for all of them.
   cluster.pass(500);
   cluster.produce(topic, "x");
 

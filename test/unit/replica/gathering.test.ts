@@ -1,10 +1,10 @@
-// A write waits for requests that are about to arrive, but not for requests that do not come.
+// Group commit: a disk write waits while more requests are arriving, but no longer.
 
 import { expect, test } from "bun:test";
 import { Gathering } from "../../../src/replica/writes.ts";
 import { TestClock } from "../../support/sim/node.ts";
 
-/** Passes of the loop until the write goes; `arriving` come in each. */
+/** Counts event loop iterations until the disk write starts. `arriving` is the number of new requests in each. */
 function passes(gathering: Gathering, clock: TestClock, from: number, arriving: number[]): number {
   let added = from;
   for (let pass = 0; ; pass++) {

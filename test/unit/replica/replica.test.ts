@@ -1,4 +1,4 @@
-// The work of one node: one disk write at a time, an idle frame after the last write, background work that finishes, and a
+// The work of one node: one disk write at a time, an empty frame after the last write, background work that finishes, and a
 // stop after disk errors.
 
 import { expect, test } from "bun:test";

@@ -1,4 +1,4 @@
-// Groups, measures and windows of queries, compared with results that were calculated by hand.
+// Groups, aggregates and windows of queries, compared with results that were calculated by hand.
 
 import { describe, expect, test } from "bun:test";
 import { runQuery, timed, WIDE } from "../../support/streams/run.ts";

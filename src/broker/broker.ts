@@ -39,8 +39,8 @@ import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 export type TopicView = Readonly<Pick<Topic, "id" | "name" | "partitions" | "mode">>;
 
 /**
- * Key under which readers wait for a topic name (see `WaitingReaders`). It is below all keys for records. If two names have the
- * same hash, the readers of both are woken, and look again.
+ * Key under which readers wait for a topic name (see `WaitingReaders`). It is lower than all keys of readers that wait for
+ * records. If two names have the same hash, the readers of both are woken, and look again.
  */
 const topicWaitKey = (name: string): number => -(2 ** 32) - hash32(encodeText(name));
 
@@ -127,7 +127,7 @@ export class Broker {
       /** Whether the node serves reads. Without a leader it still serves them from its local state. */
       ready: replica.isReady,
       hasLeader: replica.raft.leaderId !== undefined,
-      /** Why the node is not ready: a fixed word. */
+      /** Why the node is not ready, as a machine-readable code; empty when the node is ready. */
       reason: replica.isReady ? "" : this.#whyNot(),
       lastSyncedBatchId: replica.raft.commitIndex,
       segmentBytes: replica.log.segmentBytes,
@@ -175,7 +175,7 @@ export class Broker {
     return this.replica.state.byName(name);
   }
 
-  /** Number of topics that were deleted since the start. A name may then stand for another topic. */
+  /** Number of topics deleted since the start. When it changes, cached topic ids may be stale. */
   get topicsDeleted(): number {
     return this.replica.state.topicsDeleted;
   }
@@ -271,7 +271,7 @@ export class Broker {
     }
   }
 
-  /** See `KeyReads`, as for the two below. */
+  /** Reads a key. `KeyReads` documents this method, `hasExpired` and `listKeys`. */
   readKey(namespace: string, key: Uint8Array) {
     return this.#keyReads.read(namespace, key);
   }
@@ -308,7 +308,7 @@ export class Broker {
     return cancel;
   }
 
-  /** See `Controls`, as for all changes of topics and retention rules. */
+  /** Creates a topic. `Controls` documents all changes of topics and retention rules. */
   createTopic(request: TopicRequest) {
     return this.#controls.createTopic(request);
   }
@@ -323,7 +323,7 @@ export class Broker {
       .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
   }
 
-  /** See `GroupChanges`, as for the two below. */
+  /** Commits offsets of a consumer group. `GroupChanges` documents commits, resets and deletions. */
   commit(request: Parameters<GroupChanges["commit"]>[0]) {
     return this.#groupChanges.commit(request);
   }
@@ -332,7 +332,7 @@ export class Broker {
     return this.#groupChanges.reset(request);
   }
 
-  /** Deletes a group: its committed offsets, or the work queue that it is. */
+  /** Deletes the committed offsets of a consumer group, or the work queue if the group is a queue. */
   deleteGroup(request: Parameters<GroupChanges["delete"]>[0]) {
     const { topic, group } = request;
     return this.queues.show(topic, group).ok
@@ -385,7 +385,7 @@ export class Broker {
     readonly maxRecords: number;
     /** Approximate limit for the bytes of values. A result may exceed it, and always has at least the first record. */
     readonly maxBytes: number;
-    /** Gets records of other partitions that the read passes. Rocket topics pass none. */
+    /** Receives the records of other partitions that the read comes across in the log. Unused for rocket topics. */
     readonly passed?: PassedRecords | undefined;
   }): RecordBatch | Promise<RecordBatch> {
     const { topicId, partition } = request;
@@ -407,12 +407,12 @@ export class Broker {
       : { slices, startOffset, nextOffset };
   }
 
-  /** See `findTime`. */
+  /** Searches partitions for the first record that was appended at or after a time. */
   findTime(topicId: number, partitions: readonly number[], timeMs: number) {
     return findTime(this, topicId, partitions, timeMs);
   }
 
-  /** The log's time, which records are stamped with. */
+  /** The current time of the log's clock, which assigns the timestamps of records. */
   now(): number {
     return this.replica.now();
   }
@@ -454,8 +454,8 @@ export class Broker {
   }
 
   /**
-   * Checks that a read now would be linearizable, which requires a quorum in a cluster. Resolves within `timeoutMs`. `no_quorum`
-   * or `not_ready` when it would not be.
+   * Checks that a read now would be linearizable, which requires a quorum in a cluster. Resolves within `timeoutMs`. Fails with
+   * `no_quorum` or `not_ready`.
    */
   readBarrier(timeoutMs: number): Promise<Result<undefined, Refusal>> {
     return new Promise((resolve) => this.replica.reads.barrier(timeoutMs, resolve));
@@ -482,7 +482,7 @@ export class Broker {
     return { appliedIndex, logChecksum: appliedChain.checksum, hash };
   }
 
-  /** Starts a backup of the state that is applied now. `overloaded`, `not_ready`. */
+  /** Starts a backup of the state that is applied now. Fails with `overloaded` or `not_ready`. */
   backup(options?: BackupOptions) {
     return this.backups.open(options);
   }
@@ -497,14 +497,14 @@ export class Broker {
       term: raft.term,
       /** Increases with every change of the membership. */
       epoch,
-      /** A change of the members is not committed yet. */
+      /** Whether a membership change is still uncommitted. */
       isChanging: this.replica.consensus.isChangingMembers,
       featureLevel: this.replica.state.featureLevel,
       nodes: members.map(({ nodeId, address, priority }) => ({
         nodeId,
-        /** The address at which its peers reach it, `host:port`; empty for a node without peers. */
+        /** The address at which peers reach the member, `host:port`; empty for a node without peers. */
         address,
-        /** Base URL of its HTTP address, without a slash at the end; empty when it is not known. */
+        /** Base URL of the member's HTTP address, without a slash at the end; empty when it is not known. */
         httpUrl: this.replica.gate.urlOf(nodeId),
         /** Of the nodes that could lead, the one with the highest priority becomes leader. */
         priority,
@@ -517,7 +517,7 @@ export class Broker {
     };
   }
 
-  /** See `Members`, as for the two below. */
+  /** Adds a node to the cluster. `Members` documents this method, `promoteNode` and `removeNode`. */
   addNode(request: Parameters<Members["add"]>[0]) {
     return this.replica.members.add(request);
   }
@@ -530,7 +530,7 @@ export class Broker {
     return this.replica.members.remove(nodeId);
   }
 
-  /** Transfers leadership to a voter that is up to date. Resolves when this node is no longer the leader. `not_found`. */
+  /** Transfers leadership to an up-to-date voter. Resolves once this node has stepped down. May fail with `not_found`. */
   transferLeadership(nodeId: string) {
     return this.replica.transfers.request(nodeId);
   }

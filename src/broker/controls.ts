@@ -34,11 +34,11 @@ type Evaluated<T> =
 export interface ControlLimits {
   readonly topicsMax: number;
   readonly partitionsMax: number;
-  /** Groups, counted per partition. */
+  /** Maximum number of consumer groups. A group counts once for each partition that it reads. */
   readonly groupsMax: number;
   /** Milliseconds after which an unused group expires; 0: never. */
   readonly groupIdleMsMax: number;
-  /** Requests that may wait here: topics, rules and start offsets for their turn, changes of groups for their log entry. */
+  /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
   readonly waitingMax: number;
 }
 
@@ -83,7 +83,7 @@ export class Controls {
     });
   }
 
-  /** A loop, not a recursion: thousands of requests may be answered at once. */
+  /** Runs the queued requests. Uses a loop instead of recursion, because thousands may be answered at once. */
   #next(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -237,7 +237,7 @@ export class Controls {
         fail(refuse("invalid_parameter", "before_offset is an integer from 0")),
       );
     }
-    // Never past the end: that would hide records that are written later.
+    // Never raise the start offset past the end of the partition: that would hide records that are written later.
     const startOffset = Math.min(beforeOffset, nextOffset);
     const floor = topic.startOffset[partition] ?? 0;
     const below = topic.bytesBelow[partition] ?? 0;

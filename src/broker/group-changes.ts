@@ -47,7 +47,7 @@ export interface ResetRequest {
   readonly partition: number | undefined;
   /** The next offset that the group reads: one for all partitions, or a list with one per partition. */
   readonly to: "earliest" | "latest" | number | readonly number[];
-  /** Changes nothing, and answers what would change. */
+  /** If true, the reset changes nothing and only reports what would change. */
   readonly isDryRun: boolean;
 }
 
@@ -97,8 +97,8 @@ export class GroupChanges {
   }
 
   /**
-   * Moves a group forward in one or several partitions, all by the same log entry; in each at most to the last record: it would
-   * otherwise skip records that are written later.
+   * Commits a group's offsets in one or several partitions, all in the same log entry. Each offset is capped at the partition's
+   * last record: the group would otherwise skip records that are written later.
    */
   commit(request: CommitRequest): Answer<readonly Committed[]> {
     return this.#commit(request);
@@ -194,7 +194,7 @@ export class GroupChanges {
     return this.#applied(answer);
   }
 
-  /** Answers when the open entry is applied. */
+  /** Resolves with `answer` once the log entry that is being built is applied. */
   #applied<T>(answer: Result<T, Refusal>): Answer<T> {
     const { callbacks, openIndex } = this.#replica;
     return new Promise((resolve) =>
@@ -207,8 +207,8 @@ export class GroupChanges {
   }
 
   /**
-   * Sets where a group continues, also further back. A group that does not exist is created. An offset outside the readable
-   * range becomes its nearest end.
+   * Resets a group's offsets, forwards or backwards. A group that does not exist is created. An offset outside the readable range
+   * is clamped to that range.
    */
   reset(request: ResetRequest): Answer<readonly Moved[]> {
     const gate = this.#replica.writeGate();

@@ -14,7 +14,7 @@ import type { TopicsState } from "../topics/mod.ts";
 import { Pending } from "./pending.ts";
 
 const GROUP_COMMITTED_BYTES = 16;
-/** Stand in place of an offset: the group has committed none; the partition does not have the group. */
+/** Sentinel offsets. `NONE`: the group has committed no offset. `ABSENT`: the group does not exist in the partition. */
 const NONE = -1;
 const ABSENT = -2;
 
@@ -22,7 +22,7 @@ const ABSENT = -2;
 export class GroupCommits {
   readonly #replica: Replica;
   readonly #groupsMax: number;
-  /** Committed offsets by topic, partition and group, once everything in the log is applied. Each new group has weight 1. */
+  /** Offsets in unapplied log entries, by topic, partition and group. The total weight is the number of new groups. */
   readonly #pending = new Pending<number>();
 
   /** @param groupsMax Limit of groups in all topics together, counted per partition. */
@@ -41,8 +41,8 @@ export class GroupCommits {
   }
 
   /**
-   * The refusal when a topic cannot have the group in these partitions, too; undefined when it can, or has it. A topic may have
-   * at most as many groups as are still free, so that other topics can always get one.
+   * Returns a refusal if adding the group to these partitions would exceed the group limit; otherwise undefined. A topic may have
+   * at most as many groups as remain free under the limit, so that other topics can always add one.
    */
   refusal(topicId: number, group: Uint8Array, partitions: readonly number[]): Refusal | undefined {
     const added = partitions.filter(

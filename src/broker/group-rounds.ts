@@ -16,22 +16,22 @@ interface BusyGroup {
   readonly commits: number;
 }
 
-/** Goes through groups, and keeps those that consumers still read. */
+/** Scans consumer groups in rounds: expires idle groups and finds the busiest ones. */
 export class GroupRounds {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #groupCommits: GroupCommits;
   readonly #idleHoursMax: number;
-  /** Topics that this round has not finished. */
+  /** Ids of the topics whose groups the current scan has not finished. */
   #topicIds: number[] = [];
   /** The group after which the next tick continues. */
   #after: Uint8Array | undefined;
   #lastRoundMs = Number.NEGATIVE_INFINITY;
-  /** Groups that expired while this node was the leader, counted per partition. */
+  /** Number of groups that expired while this node was the leader, counted per partition. */
   expired = 0;
   /** The groups with the most commits when the last round ended, counted per partition. */
   busiest: readonly BusyGroup[] = [];
-  /** Candidates of this round: groups with more than `#rankMin` commits. */
+  /** Candidates for `busiest` in the current scan: groups with more than `#rankMin` commits. */
   #ranked: BusyGroup[] = [];
   #rankMin = 0;
   /** The hour of the log's time at the last tick, kept so that reading consumers need not read the clocks. */
@@ -51,9 +51,7 @@ export class GroupRounds {
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
 
-  /**
-   * A consumer has asked for a group's committed offset, to read from there. Notes that in the log, a few times per idle limit.
-   */
+  /** Marks a group as active because a consumer reads from it. Writes that to the log only a few times per idle timeout. */
   used(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
     if (this.#idleHoursMax === 0 || !replica.isLeading) return;
@@ -65,7 +63,7 @@ export class GroupRounds {
     this.#groupCommits.renew(topicId, partition, group);
   }
 
-  /** Looks at the next groups. */
+  /** Continues the scan with the next batch of consumer groups. */
   tick(): void {
     const replica = this.#replica;
     const { groupRoundMs, groupsPerLookMax } = this.#tuning;
@@ -92,7 +90,7 @@ export class GroupRounds {
     }
   }
 
-  /** Looks at `max` slots of a topic, or a few more to finish the last group. Returns how many it looked at. */
+  /** Scans `max` (group, partition) pairs of a topic, or a few more to finish the last group. Returns the number scanned. */
   #look(topicId: number, max: number): number {
     const { state } = this.#replica;
     const hour = this.#hour;

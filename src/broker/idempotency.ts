@@ -10,9 +10,9 @@ import { KeyWindow } from "../topics/mod.ts";
 /** Bytes of a `remembered` command besides its key and detail. */
 const REMEMBERED_BYTES = 48;
 
-/** Each idempotency key belongs to a scope. That of a topic is its id; those of namespaces begin here. */
+/** The first scope id of key-value namespaces. Each idempotency key belongs to a scope; a topic's scope is its id. */
 const NAMESPACE_SCOPES = 0x80_00_00_00;
-/** The common scope of all transactions. */
+/** The scope id that the idempotency keys of all transactions share. */
 export const TRANSACTION_SCOPE = 0xff_ff_ff_ff;
 /** The scope of a namespace's idempotency keys. */
 export const namespaceScope = (namespaceId: number): number => NAMESPACE_SCOPES + namespaceId;
@@ -21,7 +21,7 @@ export const namespaceScope = (namespaceId: number): number => NAMESPACE_SCOPES 
 export const rememberedBytes = (key: Uint8Array | undefined): number =>
   key === undefined ? 0 : REMEMBERED_BYTES + key.length;
 
-/** The outcome of a request that its idempotency key stands for. */
+/** The outcome of a request, as stored with its idempotency key. */
 export type Done = Pick<Remembered, "partition" | "count" | "firstOffset" | "detail">;
 
 /** The idempotency keys of one kind of request. */
@@ -65,7 +65,7 @@ export class Idempotency {
     return known.fingerprintLow === low && known.fingerprintHigh === high;
   }
 
-  /** Answers like the request that `find` has just returned. @param duplicate See `ProduceSink.produced`. */
+  /** Answers a retry with the outcome that `find` has just returned. @param duplicate See `ProduceSink.produced`. */
   repeat(waiter: number, known: Readonly<Remembered>, duplicate: number): void {
     const { callbacks, sink } = this.#replica;
     const { partition, firstOffset, count } = known;
@@ -98,7 +98,7 @@ export class Idempotency {
     return true;
   }
 
-  /** Puts the key and the outcome that it stands for into the open entry. `find` must have found nothing for it. */
+  /** Writes an idempotency key and its request's outcome into the open log entry. `find` must not have found the key. */
   remember(scope: number, key: Uint8Array, done: Done): void {
     const { batcher, openIndex } = this.#replica;
     const outcome: Remembered = this.#outcome;

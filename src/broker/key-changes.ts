@@ -21,10 +21,10 @@ export interface KeyChange {
   readonly index: number;
 }
 
-/** Result of `read`. */
+/** A page of key changes from the log, as `KeyChanges.read` returns it. */
 export interface KeyChangesFound {
   readonly changes: readonly KeyChange[];
-  /** Index of the entry from which to read on. */
+  /** Index of the log entry at which the next read continues. */
   readonly nextIndex: number;
   /** The first entry that the log still has. */
   readonly firstIndex: number;
@@ -43,7 +43,7 @@ export class KeyChanges {
     this.#tuning = tuning;
   }
 
-  /** Returns changes from the entry `from` on that are applied here: a part of them, and where to read on. */
+  /** Returns a page of the applied key changes from log index `from` on, and the index at which to continue. */
   read(namespace: string, from: number): KeyChangesFound | Promise<KeyChangesFound> {
     const { appliedIndex, kv, log } = this.#replica;
     const { firstIndex } = log;

@@ -1,4 +1,4 @@
-// Reads of keys from the applied state. A key whose time is over may still be there, until the log states that it has expired.
+// Reads keys from the applied state. A key whose TTL has passed may remain there until the log records its expiry.
 
 import type { KeyEntry } from "../kv/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";

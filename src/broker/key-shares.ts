@@ -1,7 +1,7 @@
 // Protects the idempotency keys of topics with few writes from topics with many. The number of keys is limited, and the oldest
 // are evicted first. That is a rule of the log, which this file does not change. But before a key is evicted, the leader looks
 // at its topic. If the topic has less than half of its fair share, the leader writes the key into the log once more, with its
-// original time, so that it is among the newest again. Produce requests do not become slower by this.
+// original time, so that it is among the newest again. This does not slow down produce requests.
 
 import { newRemembered, putRemembered } from "../model/command-codec.ts";
 import type { Replica } from "../replica/mod.ts";
@@ -16,7 +16,7 @@ export class KeyShares {
   /** Position after the last key that was looked at. */
   readonly #cursor: KeyCursor = { number: 0, address: 0 };
   readonly #outcome = newRemembered();
-  /** Keys that this node has renewed. */
+  /** Number of idempotency keys that this node has rewritten to the log to protect them from eviction. */
   renewed = 0;
 
   constructor(replica: Replica, tuning: BrokerTuning) {
@@ -24,7 +24,7 @@ export class KeyShares {
     this.#tuning = tuning;
   }
 
-  /** Looks at keys that will be evicted soon, each once. */
+  /** Checks each idempotency key that is close to eviction once, and renews it if its topic has few keys. */
   tick(): void {
     const replica = this.#replica;
     const tuning = this.#tuning;

@@ -20,9 +20,9 @@ import type { BrokerTuning } from "./tuning.ts";
 
 /** Limits of the keys that a node holds. */
 export interface KvLimits {
-  /** Keys that have a value. */
+  /** Maximum number of live keys; tombstones do not count. */
   readonly keysMax: number;
-  /** Bytes of keys and values, with the overhead of each key. */
+  /** Maximum bytes of keys and values, with the overhead of each key. */
   readonly bytesMax: number;
   readonly namespacesMax: number;
 }
@@ -51,13 +51,13 @@ export class KeyValues {
   readonly #tuning: BrokerTuning;
   readonly #limits: KvLimits;
   readonly #keys: Idempotency;
-  /** Changes in flight by namespace and key. Each new key has weight 1. */
+  /** Unapplied changes by namespace and key. The total weight is the number of new keys. */
   readonly #pending = new Pending<KeyView>();
   /** Ids of namespaces whose creation is in flight, by name. */
   readonly #namespaces = new Pending<number>();
-  /** Puts in flight. Their weight is the number of bytes that all puts in flight add. */
+  /** Tracks, as its total weight, the bytes that unapplied puts will add to the store. */
   readonly #bytes = new Pending<undefined>();
-  /** Values of `floorOf` that are being raised, by namespace. */
+  /** Unapplied increases of each namespace's floor: the `cas` version from which its new keys continue. */
   readonly #floors = new Pending<number>();
   #lastLookMs = Number.NEGATIVE_INFINITY;
 
@@ -117,7 +117,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Moves the deadline of a key. The log gets its value again, so that the command states the whole key. */
+  /** Changes the expiry time of a key. The value is logged again, so that the command holds the key's complete state. */
   #renew(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
     const { batcher, kv, sink } = replica;
@@ -182,8 +182,8 @@ export class KeyValues {
   }
 
   /**
-   * Lowest `cas` from which new keys of a namespace continue, once everything in the log is applied. It also holds for keys
-   * that the log deletes: it is in force before their next change is applied.
+   * The floor of a namespace, including unapplied entries: the lowest `cas` version from which new keys continue. The floor also
+   * holds for keys that unapplied entries delete, because it takes effect before their next change.
    */
   floorOf(namespace: string): number {
     const applied = this.#replica.kv.namespace(namespace)?.floor ?? 0;
@@ -247,13 +247,13 @@ export class KeyValues {
     );
   }
 
-  /** Number of keys that a step adds; -1 when it deletes one. */
+  /** Change in the number of keys that a put or deletion causes: 1, 0 or -1. */
   #newKeys({ namespace, key, value }: KvStep): number {
     const { isLive } = this.#view(namespace, key);
     return Number(value !== undefined) - Number(isLive);
   }
 
-  /** Bytes that a step takes beyond those that its key takes now; negative when it frees some. */
+  /** Bytes by which a put or deletion grows the store; negative when it frees memory. */
   #growth({ namespace, key, value }: KvStep): number {
     const { bytes } = this.#view(namespace, key);
     const before = bytes === 0 ? 0 : bytes + KEY_OVERHEAD_BYTES;
@@ -269,7 +269,7 @@ export class KeyValues {
     return this.#replica.kv.namespace(namespace)?.id ?? this.#namespaces.get(namespace);
   }
 
-  /** Bytes that a step takes in an entry, at most. */
+  /** Upper bound of the bytes that a put or deletion takes in a log entry. */
   bytesOf({ namespace, key, value }: KvStep): number {
     const made = COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + Buffer.byteLength(namespace);
     // An expired key is deleted first.
@@ -371,8 +371,8 @@ export class KeyValues {
   }
 
   /**
-   * Drops tombstones while there are too many in all namespaces together. Raises the floor of the namespace with the oldest
-   * tombstones to the highest `cas` among them, then does the same for the next namespace.
+   * Drops tombstones while all namespaces together have too many, starting with the namespace that has the oldest. A namespace's
+   * tombstones are replaced by one number, its floor, which is raised to their highest `cas`.
    */
   #forgetDeleted(): void {
     const { batcher, kv } = this.#replica;
@@ -420,7 +420,7 @@ export class KeyValues {
 
 const NOTHING: KeyView = { cas: 0, isLive: false, deadlineMs: 0, bytes: 0 };
 
-/** Has one character for each byte of the key. */
+/** The map key of an unapplied change: the namespace id, then one character for each byte of the key. */
 const pendingName = (namespaceId: number, key: Uint8Array): string =>
   `${namespaceId} ${decodeLatin1(key)}`;
 

@@ -7,9 +7,9 @@ export interface MemberHealth {
   readonly isConnected: boolean;
   /** Whether the member has caught up with the log. A node knows this of itself, and the leader knows it of all members. */
   readonly isReady: boolean | undefined;
-  /** Entries of the log that it does not have yet; undefined on every node that is not the leader. */
+  /** Number of log entries that the member lacks; undefined unless this node is the leader. */
   readonly lagEntries: number | undefined;
-  /** Milliseconds since its last message; `Infinity` when there was none. */
+  /** Milliseconds since the member's last message; `Infinity` when there was none. */
   readonly lastContactMs: number;
   readonly version: string | undefined;
 }

@@ -1,5 +1,5 @@
-// Changes in the leader's log that are not applied yet, by key. A leader decides by the applied state together with these.
-// Their number is limited by what is in flight.
+// Changes in the leader's log that are not applied yet, by key. The leader checks requests against the applied state plus these
+// changes. Their number is bounded by the entries in flight.
 
 /** Values that entries in flight will set. */
 export class Pending<Value> {
@@ -14,7 +14,7 @@ export class Pending<Value> {
     return this.#values.size;
   }
 
-  /** Total weight of all changes in flight. */
+  /** Sum of the weights that callers gave the unapplied changes, such as a number of new keys or bytes. */
   get weight(): number {
     return this.#weight;
   }

@@ -1,4 +1,4 @@
-// Numbers of the replica for metrics. They are read when metrics are scraped, so that they cost the hot path nothing.
+// Statistics of the replica for metrics. They are read when metrics are scraped, so that they cost the hot path nothing.
 
 import { decodeText } from "../lib/bytes.ts";
 import type { Histogram } from "../lib/histogram.ts";
@@ -15,7 +15,7 @@ interface GroupLag {
   readonly lag: number;
 }
 
-/** Reads the numbers of one node. Counters start when the process starts. */
+/** Reads the statistics of one node. Counters start when the process starts. */
 export class NodeProbe {
   readonly #broker: Broker;
   readonly #diskKind: string;
@@ -72,17 +72,17 @@ export class NodeProbe {
     yield { topic: topic.name, group, partition, lag };
   }
 
-  /** Work queues, on the leader. */
+  /** Statistics of all work queues. Only the leader has them. */
   queues() {
     return this.#broker.queues.statuses();
   }
 
-  /** Milliseconds of the longest turn since the last call. */
+  /** The longest synchronous processing step (turn) of the replica since the last call, in milliseconds. */
   takeWorstTurnMs(): number {
     return this.#broker.replica.turns.takeWorst();
   }
 
-  /** Bytes of memory by what uses them. */
+  /** Memory usage in bytes, by component. */
   memory() {
     const { kv, state, log } = this.#broker.replica;
     return {
@@ -96,24 +96,24 @@ export class NodeProbe {
     };
   }
 
-  /** Groups, counted per partition. */
+  /** Statistics of consumer groups. A group counts once for each partition that it reads. */
   groupCounts() {
     const { groups } = this.#broker.replica.state;
     return {
       groups: groups.size,
       memoryBytes: groups.memoryBytes,
-      /** Groups that this node has deleted because they were not used. */
+      /** Number of groups that this node has deleted because they were not used. */
       expired: this.#broker.groupRounds.expired,
     };
   }
 
-  /** Keys and values. */
+  /** Statistics of the key-value store. */
   keys() {
     const { kv } = this.#broker.replica;
     return {
       keys: kv.liveCount,
       bytes: kv.liveBytes,
-      /** Bytes of memory, with the free space in the pages of keys. */
+      /** Memory of the key-value store in bytes, including the free space in its pages. */
       memoryBytes: kv.memoryBytes,
       tombstones: kv.tombstoneCount,
       namespaces: kv.namespaceCount,
@@ -121,25 +121,25 @@ export class NodeProbe {
     };
   }
 
-  /** The log and its disk. */
+  /** Statistics of the log and its disk. */
   log() {
     const { log, batcher, healing, turns } = this.#broker.replica;
     const { freeBytes, ...counts } = log.counts;
     return {
       ...counts,
       disk: this.#diskKind,
-      /** Files in which damage was found, and that are not repaired yet. */
+      /** Number of files in which damage was found, and that are not repaired yet. */
       damagedSegments: healing.repairs.size,
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : 0,
       syncMicros: this.#syncMicros,
       turnMicros: turns.micros,
-      /** How long records have at most been readable past their time to live, in milliseconds. */
+      /** The longest time for which records stayed readable past their TTL, in milliseconds. */
       overdueMs: this.#broker.retentionPass.overdueMs,
-      /** Bytes of each write. */
+      /** Histogram of the bytes per disk write. */
       writeBytes: log.probe.bytesPerWrite,
-      /** Records of each entry. */
+      /** Histogram of the records per log entry. */
       entryRecords: log.probe.recordsPerEntry,
       /** Entries and bytes that wait for the write in flight. */
       queuedEntries: batcher.queue.reduce((sum, write) => sum + write.entryCount, 0),
@@ -158,7 +158,7 @@ export class NodeProbe {
     return this.#broker.rocket.counts;
   }
 
-  /** Raft and applied state. */
+  /** Statistics of Raft and of the applied state. */
   raft() {
     const { raft, state, appliedIndex, time } = this.#broker.replica;
     return {
@@ -170,9 +170,9 @@ export class NodeProbe {
       /** Milliseconds by which the log's time is ahead of this leader's clock; 0 on other nodes. */
       clockOffsetMs: time.offsetMs,
       idempotencyKeys: state.keys.size,
-      /** Keys that were evicted before they expired, because there were too many. */
+      /** Number of idempotency keys that were evicted before they expired, because there were too many. */
       idempotencyEvictions: state.keysDroppedEarly,
-      /** Keys that this node has written again to protect them from eviction by topics with more keys. */
+      /** Number of idempotency keys that this node has rewritten to protect them from eviction by busier topics. */
       idempotencyRenewals: this.#broker.keyShares.renewed,
     };
   }
@@ -204,13 +204,13 @@ export class NodeProbe {
       commitIndex: raft.commitIndex,
       appliedIndex: replica.appliedIndex,
       lastIndex: raft.lastIndex,
-      /** Entries that were damaged here and fetched from another node. */
+      /** Number of entries that were damaged here and fetched from another node. */
       damagedEntriesRepaired: replica.healing.repairedEntries,
-      /** Sealed segments that wait to be repaired. */
+      /** Number of sealed segments that wait to be repaired. */
       damagedSegments: replica.healing.repairs.size,
       /** Whether the configured node list differs from the members of the cluster. */
       isListOther: replica.isListOther,
-      /** Elections that this node has won. */
+      /** Number of elections that this node has won. */
       elections: replica.elections,
       peers: membership.members
         .filter(({ nodeId }) => nodeId !== raft.nodeId)
@@ -222,14 +222,14 @@ export class NodeProbe {
             nodeId,
             isVoter: membership.voters.includes(nodeId),
             isConnected,
-            /** How the leader replicates to it; `unknown` on every node that is not the leader. */
+            /** How the leader replicates to the peer; `unknown` on every node that is not the leader. */
             state: progress?.state ?? ("unknown" as const),
-            /** Known only to the leader, as are the two lags. */
+            /** The peer's Raft match index. Only the leader knows this index and the peer's lag. */
             matchIndex: progress?.matchIndex ?? 0,
             lagEntries,
             lagBytes:
               progress === undefined ? 0 : replica.log.segments.bytesBehind(progress.matchIndex),
-            /** Milliseconds since the last message from it; negative or infinite: there was none. */
+            /** Milliseconds since the last message from the peer; negative or infinite: there was none. */
             lastContactMs,
             bytesSent: link.bytesSent ?? 0,
             bytesReceived: link.bytesReceived ?? 0,

@@ -37,7 +37,7 @@ export class Producer {
         request.partition >= 0 ? request.partition : this.#spread(topic, request.key);
       return this.#rocket.produce(waiter, topic, partition, request);
     }
-    // Comes before every check that may refuse: a duplicate gets the answer of the first request, even when the disk is full.
+    // Check for a duplicate before any check that may refuse: a retry gets the original answer, even on a full disk.
     const key = request.idempotencyKey;
     if (key !== undefined) {
       this.#print(request, request.partition);

@@ -24,7 +24,7 @@ interface Oldest {
   readonly endOffset: Float64Array;
 }
 
-/** One pass over all partitions. */
+/** The state of one retention pass over all partitions. */
 interface Pass {
   readonly limitsOf: LimitsOf;
   readonly topics: readonly Topic[];
@@ -55,7 +55,7 @@ export class RetentionPass {
   /** Functions that start the passes which wait for the current one. */
   readonly #asked: (() => void)[] = [];
   #nextMs = 0;
-  /** How long past their `ttl_ms` the oldest records were that the last complete pass has seen. */
+  /** The longest time by which a record had exceeded its `ttl_ms` in the last complete retention pass. */
   #overdueMs = 0;
   #newestFile = 0;
 
@@ -139,7 +139,7 @@ export class RetentionPass {
     else this.#end(pass);
   }
 
-  /** How long records have at most been readable past their `ttl_ms`, including the time that an unfinished pass has taken. */
+  /** The longest time that records stayed readable past their `ttl_ms`, including the time that an unfinished pass has taken. */
   get overdueMs(): number {
     const pass = this.#pass;
     const runsMs = pass === undefined ? 0 : this.#replica.clock.monotonicMs() - pass.startedMs;
@@ -150,7 +150,7 @@ export class RetentionPass {
     this.#overdueMs = pass.overdueMs;
     this.#pass = undefined;
     pass.end();
-    // At once: a regular pass would otherwise come first each time.
+    // Start the next requested pass at once: periodic passes would otherwise starve it.
     this.#asked.shift()?.();
   }
 

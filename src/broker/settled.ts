@@ -1,4 +1,4 @@
-// What changes of topics and groups have in common while they wait.
+// Shared by requests that change topics and groups: the overload refusal, and the wait for up-to-date state.
 
 import { fail, type Result } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";

@@ -22,7 +22,7 @@ export class StateHash {
     this.#kv = new KvHash(kv, this.#sum);
   }
 
-  /** Covers the next part of the state. Returns the hash after the last part. */
+  /** Hashes the next part of the state. Returns the hash after the last part. */
   step(): string | undefined {
     const left = this.#broker.step(this.#stepItems);
     if (left === 0 || this.#kv.step(left) === 0) return undefined;

@@ -8,7 +8,7 @@ import type { BrokerTuning } from "./tuning.ts";
 /** A search for the first records at or after a time. The caller calls `step` until `isDone`. */
 interface RecordSearch {
   readonly isDone: boolean;
-  /** One per partition; the end of a partition that has no such record. */
+  /** The offset found in each partition; the partition's end offset if all its records are older than the time. */
   readonly offsets: readonly number[];
   /** Reads a part of the log. Returns a promise if it has to read from the disk. */
   readonly step: () => undefined | Promise<void>;

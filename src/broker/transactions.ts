@@ -196,7 +196,7 @@ export class Transactions {
     records: readonly TransactionRecord[],
   ): Result<readonly Placed[], { readonly refusal: Refusal; readonly at: number }> {
     const placed: Placed[] = [];
-    /** By topic and partition: the next offset, after the earlier records of this transaction. */
+    /** The next offset by topic and partition, after the earlier records of this transaction. */
     const next = new Map<string, number>();
     for (const [at, record] of records.entries()) {
       const found = this.#topic(record.topic, record.partition);

@@ -1,4 +1,4 @@
-// All thresholds of this module: sizes and times from which on it behaves differently. Production uses `BROKER_TUNING`. The
+// All thresholds of this module: the sizes and times at which its behaviour changes. Production uses `BROKER_TUNING`. The
 // simulators choose small random values, so that what normally needs high load also happens with a few requests.
 
 /** Thresholds of the leader's decisions. */
@@ -7,29 +7,29 @@ export interface BrokerTuning {
   /** Milliseconds between two searches for expired keys, and keys that one search deletes at most. */
   readonly expiryIntervalMs: number;
   readonly expiredPerLookMax: number;
-  /** Tombstones that are kept in any case. Above this number, at most one is kept for `tombstonesShare` live keys. */
+  /** Number of tombstones that are always kept. Above it, at most one is kept per `tombstonesShare` live keys. */
   readonly tombstonesMin: number;
   readonly tombstonesShare: number;
   /** Tombstones may take `RF_KV_BYTES` divided by this. */
   readonly tombstoneBytesShare: number;
-  /** Namespaces whose tombstones one search drops, by raising their floors. */
+  /** Maximum number of namespaces whose tombstones are dropped in one expiry scan. */
   readonly floorsPerLookMax: number;
-  /** Tombstones that one round of upkeep looks at, to free the memory of dropped ones. */
+  /** Maximum number of tombstones that one round of upkeep looks at, to free the memory of dropped ones. */
   readonly sweptPerTickMax: number;
-  /** Keys that one step of a listing looks at, tombstones included. */
+  /** Maximum number of keys that one step of a listing looks at, tombstones included. */
   readonly listedPerStepMax: number;
-  /** Bytes that one change of a key may put into an entry. */
+  /** Maximum bytes that one change of a key may put into an entry. */
   readonly keyEntryBytesMax: number;
 
   /** Bytes of log entries that one read of key changes covers, approximately. */
   readonly keyChangesBytes: number;
 
   // -- idempotency keys
-  /** At the limit of keys, this fraction of them (1 / `leavingKeysShare`), the oldest, is close to eviction. At least 4. */
+  /** When the idempotency key table is full, its oldest 1 / `leavingKeysShare` counts as close to eviction. At least 4. */
   readonly leavingKeysShare: number;
-  /** Keys close to eviction that one tick looks at, which takes a millisecond. */
+  /** Maximum number of idempotency keys close to eviction that one tick checks, which takes a millisecond. */
   readonly leavingKeysPerLookMax: number;
-  /** Keys that can be looked at in the time that it takes to write one into the log again. At least 1. */
+  /** The cost of rewriting one idempotency key to the log, as a number of key checks. At least 1. */
   readonly looksPerRenewal: number;
 
   // -- groups
@@ -42,16 +42,16 @@ export interface BrokerTuning {
   // -- retention
   /** Milliseconds between the starts of two retention passes. */
   readonly retentionPassMs: number;
-  /** Partitions that one step of a pass looks at, and bytes of the log that it reads. */
+  /** Maximum number of partitions that one step of a pass looks at, and bytes of the log that it reads. */
   readonly partitionsPerStepMax: number;
   readonly retentionStepBytes: number;
-  /** Start offsets that one log entry raises. */
+  /** Maximum number of partition start offsets that one log entry raises. */
   readonly floorsPerEntryMax: number;
 
   // -- rocket topics
-  /** Offsets that are reserved at a time. */
+  /** Number of offsets that the leader reserves at a time for a partition of a rocket (in-memory) topic. */
   readonly rocketBlockOffsets: number;
-  /** Requests that may wait for a reservation. */
+  /** Maximum number of produce requests that may wait for a block of offsets to be reserved. */
   readonly rocketWaitingMax: number;
   /** Bytes of the smallest and the largest page of a partition. Powers of two. */
   readonly rocketPageBytesMin: number;
@@ -59,16 +59,16 @@ export interface BrokerTuning {
 
   // -- work queues
   readonly queuesMax: number;
-  /** Messages of all queues that may be handed out or set aside, and not settled. */
+  /** Maximum number of leased or deferred messages in all work queues together. */
   readonly queueMessagesMax: number;
-  /** Messages that one decision looks at, approximately. At least 1. */
+  /** Approximate limit of the messages that a work queue examines for one lease request. At least 1. */
   readonly queueLooksMax: number;
-  /** Records that a queue reads ahead from one partition, and their bytes. At least 1. */
+  /** Maximum number of records that a queue reads ahead from one partition, and their bytes. At least 1. */
   readonly queueReadAheadMax: number;
   readonly queueReadAheadBytes: number;
-  /** Ready messages that a status counts at most. */
+  /** Maximum number of due messages (retries, expired leases, ended delays) that the status of a work queue counts. */
   readonly queueCountedMax: number;
-  /** Milliseconds for which a message that is being changed is not looked at again. */
+  /** Milliseconds for which a work queue skips a message whose change is not applied yet. */
   readonly queuePostponedMs: number;
 
   // -- backups
@@ -79,7 +79,7 @@ export interface BrokerTuning {
   readonly hashStepItems: number;
 }
 
-/** Values for production. */
+/** The broker's thresholds in production. */
 export const BROKER_TUNING: BrokerTuning = Object.freeze({
   expiryIntervalMs: 100,
   expiredPerLookMax: 1000,

@@ -91,5 +91,5 @@ export const WAITING_BROKER = {
   transferLeadership: refused,
 };
 
-/** What the HTTP API may call: the methods of the broker that this file answers, too. */
+/** The broker methods that the HTTP API may call: only those that `WAITING_BROKER` implements, too. */
 export type BrokerApi = Pick<Broker, keyof typeof WAITING_BROKER>;

@@ -1,5 +1,5 @@
-// Gives up messages of a queue: copies the record to the dead-letter topic and settles the message in the same log entry. When the
-// copy cannot be written, the message stays in the queue, and the queue's status says why.
+// Dead-letters messages of a work queue: copies the record to the dead-letter topic and removes the message from the queue in the
+// same log entry. If the copy cannot be written, the message stays, and the queue's status says why.
 
 import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
@@ -12,10 +12,10 @@ import type { RecordBatch } from "../record-batch.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { ReadRecords } from "./unseen.ts";
 
-/** Bytes in an entry that giving up a message takes, besides its copy. */
+/** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
 
-/** A record that was read. */
+/** The content of a record, read so that it can be copied to another topic. */
 export interface StoredRecord {
   readonly key: Uint8Array | undefined;
   readonly headers: readonly (readonly [string, string])[];
@@ -54,10 +54,10 @@ function recordOf({ slices }: RecordBatch, offset: number): StoredRecord | undef
   return undefined;
 }
 
-/** Why a queue cannot give up messages: a fixed word. */
+/** Why a queue cannot dead-letter messages, as a machine-readable code. */
 export type DeadLetterTrouble = "dead_letter_topic_missing" | "disk_full" | "records_damaged";
 
-/** Outcome of giving up a message. `changed`: the message has changed since, so it was not given up. */
+/** Outcome of dead-lettering a message. `changed`: nothing was done, because the message's state changed meanwhile. */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
 /** Copies messages that have failed to the dead-letter topic of their queue. */
@@ -75,12 +75,12 @@ export class DeadLetters {
     this.#read = read;
   }
 
-  /** Why the last message of a queue could not be given up; undefined when it could. */
+  /** Why the queue's last attempt to dead-letter a message failed; undefined if it succeeded. */
   troubleOf(queue: Queue): DeadLetterTrouble | undefined {
     return this.#troubles.get(queue.id);
   }
 
-  /** Gives up a message, unless it has changed by the time its record is read. Resolves when the change is in the open log entry. */
+  /** Dead-letters a message, unless it changes while its record is read. Resolves when that is in the open log entry. */
   giveUp(queue: Queue, message: HeldMessage, reason: string): Promise<GivenUp> {
     const { partition, offset } = message;
     const name = `${queue.id} ${partition} ${offset}`;
@@ -112,7 +112,7 @@ export class DeadLetters {
     const isOver =
       present?.tag !== tag ||
       present.attempts !== attempts ||
-      // The worker that wants this may have lost the message while its record was read.
+      // The lease of the worker that rejected the message may have expired while the record was read.
       (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.now());
     if (replica.writeGate() !== undefined || isOver || this.#changes.isBusy(queue, message))
       return "changed";

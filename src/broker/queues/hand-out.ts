@@ -1,5 +1,5 @@
-// Decides which messages a worker gets: first those that were handed out or set aside before and can be taken again, then new
-// ones. All of them are leased in one log entry. Messages that nobody may get yet are set aside in the same entry.
+// Selects the messages for a worker: first those that were delivered or deferred before and are available again, then new ones.
+// All are leased in one log entry. The same entry defers new messages that may not be delivered yet.
 
 import type { HeldMessage, LeasedMessage, QueueSettings } from "../../model/queue.ts";
 import {
@@ -15,7 +15,7 @@ import { leaseText } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecords } from "./unseen.ts";
 
-/** A message as it will be after the decision. The entry determines the times of a lease. */
+/** The planned state of a message. The times of its lease are set later, from the timestamp of the log entry. */
 interface Decided {
   readonly message: HeldMessage;
   readonly isNew: boolean;
@@ -27,15 +27,15 @@ interface Plan {
   readonly decided: Decided[];
   /** Messages whose records were deleted. */
   readonly lost: HeldMessage[];
-  /** Next offsets, by partition. */
+  /** The next offset that the queue will read, by partition. */
   readonly next: Map<number, number>;
   /** Number of messages for the worker. */
   leased: number;
-  /** Resolves when more records can be looked at. */
+  /** Resolves when more records have been read from the disk. */
   reading: Promise<void> | undefined;
 }
 
-/** Milliseconds between an attempt and the next one. */
+/** The backoff in milliseconds between a delivery attempt and the next one. */
 export function pauseAfter({ attemptsMax, backoffMs }: QueueSettings, attempt: number): number {
   if (attempt >= attemptsMax) return 0;
   return Math.min(backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0, PAUSE_MS_MAX);
@@ -67,8 +67,8 @@ export class HandOut {
   }
 
   /**
-   * Leases up to `limit` messages in the open entry. `isChanged`: it has changes, also if no message was leased. `reading`
-   * resolves when there may be more: the records must be read from the disk.
+   * Leases up to `limit` messages in the open log entry. `isChanged`: the queue has changed, even if nothing was leased.
+   * `reading` is set when records must be read from the disk, and resolves when more messages may be available.
    */
   lease(
     queue: Queue,
@@ -91,7 +91,7 @@ export class HandOut {
     return { messages, isChanged, reading: plan.reading };
   }
 
-  /** Takes messages that the queue has seen before. */
+  /** Adds messages to the plan that were delivered or deferred before and are available again. */
   #again(queue: Queue, topic: Topic, limit: number, plan: Plan): void {
     const nowMs = this.#replica.writes.entryMs;
     const { queueLooksMax, queuePostponedMs } = this.#tuning;
@@ -113,7 +113,7 @@ export class HandOut {
     }
   }
 
-  /** Takes messages of a partition that the queue has not seen. */
+  /** Adds a partition's new messages, which the queue has not read yet, to the plan. */
   #first(queue: Queue, topic: Topic, partition: number, limit: number, plan: Plan): void {
     const { queueMessagesMax, queueLooksMax } = this.#tuning;
     const room = this.#changes.roomFor(queue, queueMessagesMax);

@@ -2,10 +2,10 @@
 
 import type { HeldMessage } from "../../model/queue.ts";
 
-/** The lease that a text names. */
+/** The fields of a parsed lease id. */
 export type LeaseId = Pick<HeldMessage, "partition" | "offset" | "attempts" | "tag">;
 
-/** The text for a lease. */
+/** Formats the id of a lease. */
 export const leaseText = ({ partition, offset, attempts, tag }: LeaseId): string =>
   `${partition}.${offset}.${attempts}.${tag.toString(16)}`;
 

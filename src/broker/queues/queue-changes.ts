@@ -14,12 +14,12 @@ interface Position {
   readonly deadCount: number;
 }
 
-/** Changes of messages and positions. */
+/** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
   readonly #replica: Replica;
   /** Messages that entries in flight change. New ones are not here: nobody can change them before the entry is applied. */
   readonly #messages = new Pending<true>();
-  /** Changes that add messages. Their weight is the number of new messages in flight. */
+  /** Tracks, as its total weight, the number of messages that unapplied entries add to queues. */
   readonly #added = new Pending<true>();
   /** Keys of new messages in flight, for queues that are ordered by key. */
   readonly #keys = new Pending<true>();
@@ -29,7 +29,7 @@ export class QueueChanges {
     this.#replica = replica;
   }
 
-  /** Must be called before the methods below, once a turn. */
+  /** Forgets changes that are applied by now. Call it once per event-loop turn, before the other methods. */
   trim(): void {
     this.#messages.trim(this.#replica.appliedIndex);
     this.#added.trim(this.#replica.appliedIndex);
@@ -98,7 +98,7 @@ export class QueueChanges {
     this.advance(queue, partition, { nextOffset, deadCount: deadCount + 1 });
   }
 
-  /** Moves a queue on in a partition, in the open entry. */
+  /** Advances a queue's read position in a partition, in the open log entry. */
   advance(queue: Queue, partition: number, position: Position): void {
     const { batcher, openIndex } = this.#replica;
     const command = { kind: "queueAdvanced", queueId: queue.id, partition, ...position } as const;

@@ -1,5 +1,5 @@
-// Work queues, on the leader: workers ask for messages, and settle them. Workers that find none wait in line; a new message goes to
-// the first one, and wakes nobody else.
+// Work queues, on the leader: workers lease messages and settle them (acknowledge, retry, release or reject). Workers that find
+// no message wait in FIFO order; a new message wakes only the first one.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -43,9 +43,9 @@ export interface LeaseRequest {
 export interface QueueRequest {
   readonly topic: string;
   readonly group: string;
-  /** Settings that are missing keep their values, or get the usual ones. */
+  /** Omitted settings keep their current values, or get the defaults in a new queue. */
   readonly settings: Partial<QueueSettings>;
-  /** Whether a new queue begins with the first record, or with the next one. */
+  /** Whether a new queue starts at the topic's oldest record, or delivers only future records. */
   readonly from: "earliest" | "latest";
 }
 
@@ -65,14 +65,14 @@ export type Leased = Result<
 
 /** How many messages of a queue are in which state, as the leader knows them. */
 export interface QueueStatus {
-  /** Messages that a worker can get now. Above `countedMax` this is a lower bound. */
+  /** Number of messages that a worker can lease now. Above `queueCountedMax` this is a lower bound. */
   readonly ready: number;
   readonly leased: number;
-  /** Messages that wait for their time, for another attempt, or for an earlier message of their key. */
+  /** Number of messages that wait for their delivery time, for a retry, or for an earlier message with the same key. */
   readonly delayed: number;
   readonly dead: number;
   readonly waitingWorkers: number;
-  /** Why messages cannot be given up; undefined when they can. */
+  /** Why the queue cannot deliver or dead-letter messages; undefined when it can. */
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
 }
 
@@ -82,7 +82,7 @@ export interface HeldInQueue {
   readonly message: HeldMessage;
 }
 
-/** A worker in line. */
+/** A worker whose lease request waits for messages. */
 interface Worker {
   readonly request: LeaseRequest;
   readonly resolve: (leased: Leased) => void;
@@ -205,7 +205,7 @@ export class Queues {
     return refuse("limit_exceeded", message, { limit: "queues", max: queuesMax });
   }
 
-  /** Deletes a queue. Its messages stay in the topic. `not_found`. */
+  /** Deletes a queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
   delete(topicName: string, group: string): Promise<Result<undefined, Refusal>> {
     return this.#controls.submit(() => {
       const found = this.#find(topicName, group);
@@ -217,7 +217,7 @@ export class Queues {
     });
   }
 
-  /** The queue of a group. `not_found` when the group is none; `topic_not_found`. */
+  /** Finds a group's work queue. Fails with `topic_not_found`, or with `not_found` if the group is not a queue. */
   #find(topicName: string, group: string): Result<{ queue: Queue; topic: Topic }, Refusal> {
     const { state } = this.#replica;
     const topic = state.byName(topicName);
@@ -306,7 +306,7 @@ export class Queues {
         continue;
       }
       const again = (): void => this.#serve(queueId);
-      // There may be more: look again when the records are read, or when the messages that were set aside are in the log.
+      // More messages may be available: retry once the records are read, or the deferred messages are in the log.
       if (reading !== undefined) {
         reading.then(again, (error: unknown) => {
           line.workers.delete(worker);
@@ -330,7 +330,7 @@ export class Queues {
     if (line.workers.size > 0) this.#watch(queue, line);
   }
 
-  /** Serves the line when the topic gets records. */
+  /** Serves the waiting workers when the topic gets new records. */
   #watch(queue: Queue, line: Line): void {
     if (line.unwatch !== undefined) return;
     line.unwatch = this.#replica.readers.add(topicRecordsKey(queue.topicId), 0, () => {
@@ -345,7 +345,7 @@ export class Queues {
     this.#lines.delete(queueId);
   }
 
-  /** Settles messages of workers. */
+  /** Applies the results that workers report for leased messages: ack, retry, release, reject or extend. */
   settle(request: {
     readonly topic: string;
     readonly group: string;
@@ -355,7 +355,7 @@ export class Queues {
       if (!found.ok) return found;
       const { queue } = found.value;
       return this.#settling.settle(queue, request.settlements).then((outcomes) => {
-        // A message may be free again, or the next one of its key.
+        // A settled message, or the next message with the same key, may now be available to waiting workers.
         this.#serve(queue.id);
         return outcomes;
       });
@@ -367,7 +367,7 @@ export class Queues {
     return this.#redrive.run(request);
   }
 
-  /** The message that a worker has now, for a transaction that settles it. `lease_expired`, `not_found`, `invalid_parameter`. */
+  /** Finds the leased message that a transaction acknowledges. Errors: `lease_expired`, `not_found`, `invalid_parameter`. */
   held(ack: TransactionAck): Result<HeldInQueue, Refusal> {
     const found = this.#find(ack.topic, ack.group);
     if (!found.ok) return found;
@@ -393,7 +393,7 @@ export class Queues {
     this.#replica.callbacks.add(this.#replica.openIndex, serve, serve);
   }
 
-  /** The settings and numbers of a queue. `not_found`, `topic_not_found`. */
+  /** The settings and message counts of a queue. Fails with `not_found` or `topic_not_found`. */
   show(
     topic: string,
     group: string,
@@ -410,7 +410,7 @@ export class Queues {
       yield { group: queue.group, lag: this.#unseenOf(queue) + queue.messages.size };
   }
 
-  /** The numbers of all queues. None when this node is not the leader. */
+  /** The message counts of all queues. Yields nothing unless this node is the leader. */
   *statuses(): Iterable<QueueStatus & { readonly topic: string; readonly group: string }> {
     const { state, isLeading } = this.#replica;
     if (!isLeading) return;
@@ -420,7 +420,7 @@ export class Queues {
     }
   }
 
-  /** The numbers of a queue. */
+  /** Counts the messages of a queue by state. */
   statusOf(queue: Queue): QueueStatus {
     const { queueMessagesMax, queueCountedMax } = this.#tuning;
     const { messages } = queue;
@@ -449,7 +449,7 @@ export class Queues {
     return unseen;
   }
 
-  /** Up to `max` messages of a queue that workers have, or that wait, each with its last lease. */
+  /** Lists up to `max` leased or waiting messages of a queue, each with its last lease. */
   unsettled(request: {
     readonly topic: string;
     readonly group: string;
@@ -466,7 +466,7 @@ export class Queues {
     return succeed(messages.map((message) => ({ message, lease: leaseText(message) })));
   }
 
-  /** Looks for messages whose time has come, and frees the memory of deleted queues. */
+  /** Looks for messages that have become due, and frees the memory of deleted queues. */
   tick(): void {
     for (const queueId of [...this.#lines.keys()]) this.#serve(queueId);
     this.#replica.state.queues.sweep(this.#tuning.queueLooksMax);

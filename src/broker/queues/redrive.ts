@@ -24,10 +24,10 @@ export interface RedriveRequest {
   readonly mayWrite: (topic: string) => boolean;
 }
 
-/** Numbers of messages. */
+/** The result of a redrive: how many records were sent back to their topics, and how many were skipped. */
 export interface Redriven {
   readonly redriven: number;
-  /** Records that are no dead letters. */
+  /** Number of records that were skipped because they are not dead letters. */
   readonly skipped: number;
 }
 
@@ -44,7 +44,7 @@ export class Redrive {
     this.#read = read;
   }
 
-  /** `topic_not_found`: a topic does not exist any more; the dead letters up to there were sent. */
+  /** Runs a redrive. Fails with `topic_not_found` if a topic no longer exists; the earlier dead letters stay sent. */
   run(request: RedriveRequest): Promise<Result<Redriven, Refusal>> {
     const from = this.#replica.state.byName(request.topic);
     const refusal =
@@ -101,7 +101,7 @@ export class Redrive {
     copyRecord(this.#replica, topic, record, GroupCommits.bytesOf(GROUP), partition);
   }
 
-  /** Notes in the open entry that a dead letter is done. */
+  /** Commits the offset of a processed dead letter, in the open log entry. */
   #pass(from: Topic, partition: number, offset: number): void {
     this.#groupCommits.add(from.id, partition, GROUP, offset);
     this.#replica.wantSubmit();
@@ -110,7 +110,7 @@ export class Redrive {
 
 const BUSY = refuse("change_in_progress", "Dead letters are already being sent back");
 
-/** Where a dead letter came from; undefined when the record is none. */
+/** Where a dead letter came from; undefined when the record is not a dead letter. */
 function originOf({
   headers,
 }: StoredRecord): { readonly topic: string; readonly partition: number } | undefined {

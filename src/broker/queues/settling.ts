@@ -13,7 +13,7 @@ import { pauseAfter } from "./hand-out.ts";
 import { type LeaseId, parseLease } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
-/** The outcome when the message is not held any more, or was changed by the same lease before. */
+/** The outcome that a worker gets for each kind of successful settlement, also when it repeats the request. */
 const OUTCOMES = {
   ack: "acked",
   retry: "retried",
@@ -22,7 +22,7 @@ const OUTCOMES = {
   extend: "extended",
 } as const;
 
-/** A settlement with the lease that it names. */
+/** A worker's report on one message (ack, retry, ...), with its parsed lease id. */
 interface Read {
   readonly settlement: Settlement;
   readonly id: LeaseId;
@@ -74,16 +74,16 @@ export class Settling {
     });
   }
 
-  /** The message that a worker has now; undefined when it does not have it any more. */
+  /** The message of a lease; undefined when the lease is no longer valid. */
   held(queue: Queue, id: LeaseId): HeldMessage | undefined {
     const message = queue.messages.find(id.partition, id.offset);
     const isIts = message?.tag === id.tag && message.attempts === id.attempts;
-    // The open entry may be full, and the change gets into a later one.
+    // Compare with the current time: if the open log entry is full, the change goes into a later entry.
     const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.now();
     return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
   }
 
-  /** Puts the change of one message into the open entry. `later`: the message must be given up. */
+  /** Puts the change of one message into the open entry. `later`: the message must be dead-lettered. */
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
     const message = this.held(queue, id);
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
@@ -115,7 +115,7 @@ export class Settling {
     }
   }
 
-  /** The outcome for a lease that is over: the one that the worker got before, if this lease was the last one. */
+  /** The outcome for a lease that has ended: a repeat of the message's last settlement succeeds, all else is `expired`. */
   #repeated(queue: Queue, kind: Settlement["kind"], id: LeaseId): SettlementOutcome {
     const { partition, offset, tag } = id;
     const message = queue.messages.find(partition, offset);
@@ -130,7 +130,7 @@ export class Settling {
     return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";
   }
 
-  /** Gives up the messages that are marked `later`. */
+  /** Dead-letters the messages for which `#decide` returned `later`. */
   #giveUp(
     queue: Queue,
     read: readonly Read[],
@@ -145,7 +145,7 @@ export class Settling {
         const reason = "reason" in settlement ? settlement.reason : "";
         return this.#deadLetters.giveUp(queue, message, reason).then((given) => {
           if (given === "changed") return "expired";
-          // A message that cannot be given up now is leased until its time is over. The queue then tries again.
+          // A message that cannot be dead-lettered now stays leased. The queue tries again when the lease expires.
           return given === "done" ? OUTCOMES[settlement.kind] : "retried";
         });
       }),
@@ -165,7 +165,7 @@ export class Settling {
   }
 }
 
-/** The refusal of a text that is no lease. */
+/** The refusal of a malformed lease id. */
 export const notALease = (text: string): Refusal =>
   refuse(
     "invalid_parameter",

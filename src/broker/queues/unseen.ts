@@ -1,5 +1,5 @@
-// Reads ahead the records that a queue has not seen yet. Before it hands a record out, a queue must know its key, and the time
-// before which nobody may get it. Only the leader does this, and forgets it when it is no longer the leader.
+// Reads ahead the records that a work queue has not processed yet: to deliver a record, the queue must know its key and its
+// earliest delivery time. Only the leader reads ahead, and it drops this cache when it loses leadership.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { hash32 } from "../../lib/checksum.ts";
@@ -11,9 +11,9 @@ import type { BrokerTuning } from "../tuning.ts";
 
 /** The properties of a record that decide when a queue may hand it out. */
 export interface UnseenRecord {
-  /** Hash of its key; 0: it has none, or the queue is not ordered by key. */
+  /** Hash of the record's key; 0 if the record has no key, or the queue is not ordered by key. */
   readonly keyHash: number;
-  /** Time before which nobody may get it; 0: none. */
+  /** The earliest time at which the record may be delivered; 0: no delay. */
   readonly notBeforeMs: number;
 }
 
@@ -88,7 +88,7 @@ export class UnseenRecords {
     return records[0] ?? PLAIN;
   }
 
-  /** Forgets everything: this node is no longer the leader, or a queue was deleted. */
+  /** Clears the read-ahead cache: this node is no longer the leader, or a queue was deleted. */
   clear(): void {
     this.#stretches.clear();
   }

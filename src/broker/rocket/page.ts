@@ -1,5 +1,5 @@
-// A page of memory of a rocket partition: complete records back to back, in the form that readers decode. Marks at regular
-// distances help to find an offset without decoding all records before it.
+// A page of memory of a rocket partition: complete records back to back, in the form that readers decode. A sparse index (the
+// marks) finds an offset without decoding all records before it.
 
 import {
   putRecord,
@@ -9,7 +9,7 @@ import {
   varintSize,
 } from "../../model/record.ts";
 
-/** Bytes between two marks: a reader decodes at most this much before the record that it asked for. */
+/** Bytes between two sparse-index entries: a reader decodes at most this much before the record that it wants. */
 const MARK_BYTES = 2048;
 
 const cursor = new RecordCursor();
@@ -17,13 +17,13 @@ const cursor = new RecordCursor();
 /** A page of memory that one partition uses. */
 export class RocketPage {
   readonly bytes: Uint8Array;
-  /** `[records before, position]`, one pair per mark. */
+  /** The sparse index of the page: pairs of `[number of earlier records, byte position]`. */
   readonly #marks: Uint32Array;
   #markCount = 0;
   #nextMark = 0;
-  /** Offset of the first record that was put here, dropped ones included. */
+  /** Offset of the first record that was appended to this page, dropped ones included. */
   #baseOffset = 0;
-  /** Number of records that were put here, dropped ones included. */
+  /** Number of records that were appended to this page, dropped ones included. */
   #count = 0;
   #timestampMs = 0;
   /** Position and offset of the first record that was not dropped. */
@@ -37,9 +37,9 @@ export class RocketPage {
   /** Neighbours in the list of all pages, the oldest first. */
   before: RocketPage | undefined;
   after: RocketPage | undefined;
-  /** Whether a record was put here since the last search for a page to evict. */
+  /** Whether a record was appended to this page since the last search for a page to evict. */
   isFresh = false;
-  /** Key of the partition. */
+  /** Key of the partition that owns this page. */
   owner = 0;
 
   constructor(bytes: number) {
@@ -72,7 +72,7 @@ export class RocketPage {
     this.newer = undefined;
   }
 
-  /** Bytes that a record takes here. `size` is its size without a timestamp. */
+  /** Bytes that a record takes in this page. `size` is its size without a timestamp. */
   sizeOf(size: number, timestampMs: number): number {
     const delta = timestampMs - this.#timestampMs;
     return delta === 0 ? size : size + varintSize(delta);

@@ -6,15 +6,15 @@ import { type RecordSlice, recordSize } from "../../model/record.ts";
 import { BROKER_TUNING, type BrokerTuning } from "../tuning.ts";
 import { RocketPage } from "./page.ts";
 
-/** Limits of the memory. */
+/** Memory limits of rocket (in-memory) topics. */
 export interface RocketLimits {
-  /** Bytes of all pages, used and spare ones. */
+  /** Maximum bytes of all pages, used and spare ones. */
   readonly bytesMax: number;
-  /** Bytes of the records of one partition. */
+  /** Maximum bytes of the records of one partition. */
   readonly partitionBytesMax: number;
 }
 
-/** Default limits. */
+/** The default memory limits of rocket (in-memory) topics. */
 export const ROCKET_LIMITS: RocketLimits = {
   bytesMax: 256 << 20,
   partitionBytesMax: 64 << 20,
@@ -61,7 +61,7 @@ export class RocketRing {
   #newest: RocketPage | undefined;
   /** Bytes of pages, spare ones included. */
   bytes = 0;
-  /** Records that were evicted for lack of space, since the start. */
+  /** Number of records that were evicted for lack of space, since the start. */
   evicted = 0;
 
   constructor(limits: RocketLimits, tuning: BrokerTuning = BROKER_TUNING) {
@@ -93,7 +93,7 @@ export class RocketRing {
     return partition;
   }
 
-  /** Every partition. */
+  /** All partitions that this node holds in memory. */
   partitions(): Iterable<RocketPartition> {
     return this.#partitions.values();
   }

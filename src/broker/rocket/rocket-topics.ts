@@ -21,7 +21,7 @@ interface Lane {
   readonly topic: Topic;
   readonly partition: number;
   readonly records: RocketPartition;
-  /** This leader may assign offsets below this one. */
+  /** End of the reserved block of offsets, exclusive: this leader may assign only lower offsets. */
   reservedEnd: number;
   isReserving: boolean;
   /** Requests that wait for a reserved block, oldest first. */
@@ -149,7 +149,7 @@ export class RocketTopics {
     replica.callbacks.add(
       replica.openIndex,
       () => this.#reserved(lane, reservedEnd),
-      // `drop` answers the waiting requests.
+      // On failure there is nothing to do here: `drop` answers the waiting requests.
       () => undefined,
     );
   }

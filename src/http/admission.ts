@@ -10,9 +10,9 @@ import { type Packing, packingOf, unpack } from "./packed-body.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** Lets several threads share one limit. */
+/** Lets several threads share one memory limit for request bodies. */
 export interface Sharing {
-  /** Bytes that all other threads hold. */
+  /** Bytes of request bodies that all other threads hold. */
   others(): number;
   /** Tells the other threads how many bytes this one holds. */
   changed(bytes: number): void;
@@ -61,7 +61,7 @@ export class Admission {
     if (isJava && expected.toLowerCase() === "100-continue") this.sendContinue(request);
   }
 
-  /** The refusal when the limit is reached. */
+  /** The refusal when the memory limit for request bodies is reached. */
   overloaded(): Refusal {
     return refuse(
       "overloaded",

@@ -14,14 +14,14 @@ export class Grant {
   /** The token's rate limiter. Undefined: no rate limit, so the clock is not read. */
   readonly limiter: RateLimiter | undefined;
 
-  /** @param limiter Undefined: one of its own, if the token has a rate limit. */
+  /** @param limiter A rate limiter to share. Undefined: a new one is created if the token has a rate limit. */
   constructor(token: Pick<Token, "access" | "scope" | "rate">, limiter?: RateLimiter) {
     this.#rank = RANK[token.access];
     this.#scope = token.scope;
     this.limiter = limiter ?? (token.rate && new RateLimiter(token.rate));
   }
 
-  /** The scope of a token for topics like `orders.*` that this one may give away; undefined when it does not cover them. */
+  /** The scope of a token derived from this one for a pattern like `orders.*`; undefined if this token does not cover it. */
   narrowed(pattern: string): NonNullable<Token["scope"]> | undefined {
     const isExact = !pattern.endsWith("*");
     const wanted = { prefix: isExact ? pattern : pattern.slice(0, -1), isExact };
@@ -54,7 +54,7 @@ export class Grant {
   }
 }
 
-/** Verified signed tokens that are remembered: verifying one takes some microseconds. */
+/** Size of the cache of verified signed tokens: verifying one takes some microseconds. */
 const SIGNED_KEPT = 10_000;
 const DAY_MS = 86_400_000;
 
@@ -188,7 +188,7 @@ export class Authority {
     const owner = this.#grants.get(JSON.stringify(read.by));
     const scope = owner?.narrowed(topics);
     if (scope === undefined) return undefined;
-    // It counts towards the rate limit of the token that has made it.
+    // A signed token counts towards the rate limit of the token that signed it.
     const grant = new Grant({ access, scope, rate: undefined }, owner?.limiter);
     if (this.#signed.size >= SIGNED_KEPT) this.#signed.clear();
     this.#signed.set(text, { grant, expiresMs });

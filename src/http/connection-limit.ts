@@ -4,10 +4,7 @@
 import { limits } from "../config/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 
-/**
- * The count of connections may take at most one part in this many of the time: old kernels list all file descriptors for
- * it.
- */
+/** Counting connections may take at most 1/100 of the time: on old kernels it requires listing all file descriptors. */
 const LOOK_COST_FACTOR = 100;
 /** The node logs a warning at start if it can accept fewer connections than this. */
 const FEW_CONNECTIONS = 1000;
@@ -58,7 +55,7 @@ export class ConnectionLimit {
     return this.#listener.connections();
   }
 
-  /** Must be called every `CONNECTION_LOOK_MS`. */
+  /** Counts the connections and enforces the limit. Must be called every `CONNECTION_LOOK_MS`. */
   look(): void {
     const startedMs = this.#now();
     if (startedMs < this.#nextLookMs) return;

@@ -4,7 +4,7 @@
 import type { ErrorCode, Refusal } from "../model/errors.ts";
 import { targetOf } from "./target.ts";
 
-/** The facts of an error code. */
+/** The HTTP status, default message and documentation link of an error code. */
 export interface ErrorFacts {
   readonly status: number;
   /** The message when the refusal has none of its own. */
@@ -61,7 +61,7 @@ const TABLE: Readonly<
   internal_error: facts(500, "Node failed to handle the request"),
 };
 
-/** The facts of every code. Frozen. */
+/** The HTTP status, default message and documentation link of every error code. Frozen. */
 export const ERRORS: Readonly<Record<ErrorCode, ErrorFacts>> = Object.freeze(
   Object.fromEntries(
     Object.entries(TABLE).map(([code, { docs, ...rest }]) => [
@@ -139,7 +139,7 @@ const LEADER_CHANGED: Refusal = {
   message: "The leader changed while the request arrived, and nothing of it is stored",
 };
 
-/** Characters of a message. It can contain a name from the request, which can be very long. */
+/** Maximum length of an error message in characters. A message can quote a very long name from the request. */
 const MESSAGE_CHARS_MAX = 1000;
 
 /** Leaves out the middle of a message that is too long: the reason is usually at its start, and the position at its end. */

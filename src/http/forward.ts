@@ -4,7 +4,7 @@
 //   What fails                              what the client gets
 //   the leader cannot be reached            503 not_leader: nothing is stored, so the client can repeat the request
 //   the connection ends before the reply    504 timeout with an unknown outcome; a read gets 503
-//   the receiver does not lead any more     its 503 not_leader: a request is sent on only once
+//   the receiver does not lead any more     its 503 not_leader: a request is forwarded only once
 //
 // A request is never repeated: a repeated write could be stored twice.
 // Requests are sent with `node:http`, because Bun's `fetch` runs at most 256 at a time: as many workers that wait for messages would
@@ -25,17 +25,17 @@ import { streamedReply } from "./streamed-reply.ts";
 import { targetOf } from "./target.ts";
 import { notConfirmed } from "./write-deadlines.ts";
 
-/** Names the node that has sent a request on. */
+/** The header that names the node that forwarded a request. */
 const FORWARDED_BY = "ayder-forwarded-by";
-/** Headers that concern one connection, or that the next request gets by itself. */
+/** Headers that are not forwarded: hop-by-hop headers, and those that the HTTP client sets itself. */
 const OWN_HEADERS = ["connection", "expect", "host", "keep-alive", "te", "upgrade"];
-/** A request for messages says only in its body how long it waits. */
+/** A lease request has its wait time in the body, not in the URL, so it gets the longest long-poll timeout. */
 const LEASE_PATH = "/broker/lease";
-/** Time for the connection itself, besides the time that the request allows the leader. */
+/** Milliseconds added to the timeout of a forwarded request, to allow for the connection to the leader. */
 const GRACE_MS = 5000;
-/** How long a read certificate authority is used before its file is read again. */
+/** Milliseconds for which the CA certificate is cached before its file is read again. */
 const AUTHORITY_MS = 60_000;
-/** Errors of a connection that was never made, so that the leader has nothing of the request. */
+/** Error codes of a failed connection attempt: the leader has certainly not received the request. */
 const NOT_CONNECTED = new Set([
   "ConnectionRefused",
   "ECONNREFUSED",
@@ -50,7 +50,7 @@ const READ_FAILED = refuse("not_ready", "The leader did not answer");
 
 /** Sends requests to the leader. */
 export class Forwarder {
-  /** Number of forwarded requests by what came of them. */
+  /** Number of forwarded requests by outcome. */
   readonly counts = { answered: 0, unreachable: 0, unknown: 0 };
   readonly #nodeId: string;
   readonly #caPath: string | undefined;
@@ -88,7 +88,7 @@ export class Forwarder {
   }
 
   /**
-   * Sends a refused request to the leader if that can answer it.
+   * Sends a refused request to the leader if the leader can answer it.
    * @returns undefined if the refusal has another reason, or if the body is gone.
    */
   send(refusal: Refusal, request: Request): Promise<Response> | undefined {
@@ -133,7 +133,7 @@ export class Forwarder {
     }
   }
 
-  /** Longest time until the headers of the reply: the time that the request itself allows, and some more. */
+  /** Timeout for the headers of the leader's reply: the request's own timeout plus `GRACE_MS`. */
   #timeoutOf(target: string): number {
     const query = new URLSearchParams(target.slice(target.indexOf("?") + 1));
     const asked = ["timeout_ms", "wait_ms"].map((name) => Number(query.get(name) ?? 0));
@@ -151,7 +151,7 @@ export class Forwarder {
     return method === "GET" || method === "HEAD" ? READ_FAILED : notConfirmed();
   }
 
-  /** Certificates of the authorities that may have signed the leader's: those of the system, and that of the cluster. */
+  /** The CA certificates with which the leader's certificate is verified: the system's and the cluster's. */
   async #ca(): Promise<string[]> {
     if (performance.now() - this.#readAtMs > AUTHORITY_MS) {
       const own = this.#caPath === undefined ? [] : [await Bun.file(this.#caPath).text()];

@@ -19,7 +19,7 @@ export class LeasedRecords {
   #count = 0;
   #bytes = 0;
 
-  /** @param results Outcomes of settlements that the request had, too. */
+  /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
   constructor(broker: BrokerApi, topicId: number, results: readonly object[] | undefined) {
     this.#broker = broker;
     this.#topicId = topicId;
@@ -46,13 +46,13 @@ export class LeasedRecords {
       const take = (found: RecordBatch): number => this.#take(left.slice(0, run), found);
       // The bytes are valid only until the next `await`.
       const taken = batch instanceof Promise ? await batch.then(take) : take(batch);
-      // The first record was deleted.
+      // If no message was added, the record of the first one was deleted: skip that message.
       left = left.slice(Math.max(taken, 1));
     }
     return left;
   }
 
-  /** Adds messages whose records follow each other, as far as the records were read. Returns their number. */
+  /** Adds messages with consecutive offsets, as far as their records were read. Returns how many were added. */
   #take(run: readonly LeasedMessage[], { slices }: RecordBatch): number {
     let taken = 0;
     for (const { bytes, start, end, baseOffset, timestampMs } of slices) {
@@ -92,7 +92,7 @@ export class LeasedRecords {
   }
 }
 
-/** Number of messages at the start whose records follow each other. */
+/** Number of messages at the start of the list that have consecutive offsets. */
 function runOf(messages: readonly LeasedMessage[]): number {
   const [first] = messages;
   let end = 1;

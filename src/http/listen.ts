@@ -26,7 +26,7 @@ export interface Listening {
   readonly url: string;
 }
 
-/** What differs from the configuration when a server listens. */
+/** The listening options that override the configuration: port, port sharing and certificate. */
 export interface Place {
   readonly port: number;
   /** Other servers of this process listen on the port, too. */
@@ -108,7 +108,7 @@ function tlsOf({ tls }: Config, place: Place | undefined) {
   return tls && { tls: { cert: Bun.file(tls.certPath), key: Bun.file(tls.keyPath) } };
 }
 
-/** The least that this module needs of an app. */
+/** The part of an Elysia app that this file uses. */
 interface Answering {
   fetch(request: Request): Response | Promise<Response>;
 }

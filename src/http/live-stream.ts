@@ -15,18 +15,18 @@ export class StreamEnd {
   }
 }
 
-/** What a source has to send: a piece, the end, or nothing yet. `look again`: it has not looked at everything yet. */
+/** The next output of a stream's source: a chunk, the end, or nothing yet. `look again`: the source has more to scan. */
 export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
 
-/** What a stream sends. */
+/** The source of a live stream's data: a tail of a topic or a watch of keys. */
 export interface StreamSource {
   /** Sent first when there is nothing else yet, because a client gets the headers only with the first bytes. */
   readonly hello: Uint8Array;
-  /** Looks at a limited number of records, because the client may have left meanwhile. */
+  /** Returns the next chunk. Each call scans a limited number of records, because the client may have disconnected. */
   next(): Promise<NextPiece>;
   /** Milliseconds without a piece after which the stream sends a keep-alive. */
   readonly keepAliveMs: number;
-  /** Returns the keep-alive. */
+  /** Returns the bytes of a keep-alive message. */
   keepAlive(): Uint8Array;
   /** Calls `wake` when `next` may have something to send. Returns a function that ends the subscription. */
   subscribe(wake: () => void): () => void;
@@ -54,7 +54,7 @@ class LiveStream {
   #hasSent = false;
   #wake: () => void = () => undefined;
   #cancelStall: () => void = () => undefined;
-  /** Counts the piece that the client is reading. */
+  /** Accounts for the memory of the chunk that the client is reading. */
   #held: Held | undefined;
 
   constructor(services: Services, source: StreamSource) {

@@ -13,7 +13,7 @@ const BACKSLASH = 92;
 
 /** The positions of the records in a body: `[start, end, start, end, …]`. */
 export interface Lines {
-  /** Valid until the next call. */
+  /** Start and end positions of the records. Valid until the next call of `splitLines`. */
   readonly ranges: Int32Array;
   readonly count: number;
 }

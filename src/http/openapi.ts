@@ -80,7 +80,7 @@ class NamedSchemas {
 const refOf = (name: string): string => `#/components/schemas/${name}`;
 
 const CONVERSION = {
-  // The default target is not valid in OpenAPI 3.0.
+  // The converter's default JSON Schema dialect is not valid in OpenAPI 3.0.
   target: "openapi-3.0",
   typeMode: "input",
   // Checks in code cannot be converted. The schema describes their rule as a pattern or in words as well.

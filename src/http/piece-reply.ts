@@ -1,5 +1,5 @@
-// A reply whose parts arrive one after the other. It starts with its first part, so an error before that has its own status.
-// The next part is requested only when the client has taken the last one.
+// A streamed reply. Its headers are sent with the first chunk, so an earlier error still gets its own HTTP status. The next chunk
+// is requested only when the client has read the previous one.
 
 import { limits } from "../config/mod.ts";
 import { fail, succeed } from "../lib/result.ts";
@@ -9,7 +9,7 @@ import type { Outcome } from "./route.ts";
 import type { HttpServices } from "./services.ts";
 import { streamedReply } from "./streamed-reply.ts";
 
-/** One reply. */
+/** Streams one reply to its client chunk by chunk, with backpressure. */
 export class PieceReply {
   readonly #services: HttpServices;
   readonly #headers: Readonly<Record<string, string>>;

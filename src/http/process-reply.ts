@@ -1,4 +1,4 @@
-// Answers a request by a process that runs queries: gives it the records that it asks for, and passes its reply on.
+// Answers a request through a query process: sends the process the records that it asks for, and relays its reply.
 
 import type { TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -24,7 +24,7 @@ export function formOf({ headers }: Request): ReplyForm {
   return accept.includes("text/csv") ? "csv" : "json";
 }
 
-/** A request for a process, and what the node knows about it. */
+/** A request for a query process, and what the node knows about it. */
 export interface ProcessRequest
   extends Pick<Query, "request" | "details">,
     Partial<Pick<QueryHost, "tables">> {
@@ -32,7 +32,7 @@ export interface ProcessRequest
   readonly topicOf: (source: number) => TopicView | undefined;
 }
 
-/** How to answer a request. */
+/** The options for running one request in a query process. */
 export interface ProcessWork {
   readonly form: ReplyForm;
   readonly timeMsMax: number;
@@ -41,7 +41,7 @@ export interface ProcessWork {
   readonly open: () => Result<ProcessRequest, Refusal> | Promise<Result<ProcessRequest, Refusal>>;
 }
 
-/** Answers a request. The reply begins when its first part is there, so an error before has its own status. */
+/** Runs a request in a query process. The reply starts with the first chunk, so an earlier error gets its own status. */
 export function answerByProcess(
   services: HttpServices,
   call: Call,

@@ -8,7 +8,7 @@ import { putSlice, type WantedRecords } from "../queries/mod.ts";
 import { recordsGate } from "./lookup.ts";
 import type { HttpServices } from "./services.ts";
 
-/** Writes wanted records into a chunk, or nothing when there are none. */
+/** Writes the records that a query process asked for into a chunk. Writes nothing when there are none. */
 export function readChunk(
   services: HttpServices,
   topic: TopicView,
@@ -38,7 +38,7 @@ export function readChunk(
   });
 }
 
-/** Adds records of other partitions to a chunk if they come next there. @param nexts The next offsets by partition. */
+/** Adds records of other partitions to a chunk if the query needs them next. @param nexts The next offsets by partition. */
 const passedInto = (into: ByteWriter, nexts: Map<number, number>): PassedRecords => ({
   wants: (partition, baseOffset, count) => {
     const next = nexts.get(partition);

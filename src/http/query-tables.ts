@@ -1,4 +1,4 @@
-// Finds the topics that an SQL statement reads, and the records of them that it gets.
+// Finds the topics that an SQL statement reads, and the offset ranges to load from them.
 
 import type { TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -72,7 +72,7 @@ function topicOf(
   );
 }
 
-/** A range of a partition, and what of the partition is readable. */
+/** The offset range to read from a partition, with the partition's readable range and size. */
 interface Part extends PartitionRange {
   readonly startOffset: number;
   readonly nextOffset: number;
@@ -92,13 +92,13 @@ async function sourceOf(
     wanted.value.map(({ from, to }) => to - from),
     query.records_max ?? limits.SQL_RECORDS_DEFAULT,
   );
-  // With offsets, the records from there on are read, so that the next request can continue. Otherwise it is the newest ones.
+  // If the request has offsets, read from them on, so that the next request can continue. Otherwise read the newest records.
   const parts = wanted.value.map((part) =>
     offsets === undefined
       ? { ...part, from: Math.max(part.from, part.to - share) }
       : { ...part, to: Math.min(part.to, part.from + share) },
   );
-  // Older records are left out in all partitions, because some partitions have none.
+  // If the record limit cut off a partition's older records, cut all partitions at the same time.
   let sinceMs: number | undefined;
   for (const [i, { partition, from }] of parts.entries())
     if (from !== wanted.value[i]?.from)

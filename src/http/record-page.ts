@@ -16,7 +16,7 @@ import type { HttpServices } from "./services.ts";
 
 const BEGINNING = '{"messages":[';
 
-/** A partition of a page. */
+/** The read position in one of the partitions from which a page of records is built. */
 export interface PagePart {
   readonly partition: number;
   /** The next offset to read. */
@@ -25,7 +25,7 @@ export interface PagePart {
   endOffset: number;
 }
 
-/** Limits of a page. */
+/** The size limits of a page of records. */
 interface PageLimits {
   readonly limit?: number | undefined;
   readonly max_bytes?: number | undefined;
@@ -49,16 +49,16 @@ export class RecordPage {
   #count = 0;
   #bytes = 0;
   #isFull = false;
-  /** Parts that have not had their turn in this round. */
+  /** Partitions that have not been read yet in this round-robin cycle. */
   #round: PagePart[] = [];
   #recordsEach = 0;
   #bytesEach = 0;
-  /** The part that is read now, with the values of `#count` and `#bytes` before its turn and at which its turn ends. */
+  /** The partition that is read now, with the values of `#count` and `#bytes` before its turn and at which its turn ends. */
   #part: PagePart | undefined;
   #countBefore = 0;
   #countEnd = 0;
   #bytesEnd = 0;
-  /** Parts whose next records cannot be read. */
+  /** Partitions whose next records cannot be read. */
   readonly #stuck = new Set<PagePart>();
   #damage: { readonly part: PagePart; readonly error: DamagedRecords } | undefined;
 
@@ -105,7 +105,7 @@ export class RecordPage {
       const round = this.parts.filter(
         (part) => part.nextOffset < part.endOffset && !this.#stuck.has(part),
       );
-      // A page with fewer records than partitions begins at any of them, so that none is always left out.
+      // If the page has room for fewer records than there are partitions, start at a random partition, so that none starves.
       const first = round.length > recordsLeft ? Math.floor(Math.random() * round.length) : 0;
       this.#round = [...round.slice(first), ...round.slice(0, first)].reverse();
       this.#recordsEach = Math.ceil(recordsLeft / round.length);
@@ -128,7 +128,7 @@ export class RecordPage {
     const take = (batch: RecordBatch): undefined => {
       const isOver = this.#append(part, batch);
       this.#cutPiece();
-      // Its next record does not fit into the page, or its records were deleted.
+      // The partition's next record does not fit into the page, or its records were deleted.
       if (isOver) this.#isFull ||= this.#count === this.#countBefore;
       else if (part.nextOffset === before) this.#stuck.add(part);
       const isUsedUp = this.#count === this.#countEnd || this.#bytes >= this.#bytesEnd;
@@ -160,7 +160,7 @@ export class RecordPage {
         offset += 1;
         if (offset < part.nextOffset) continue;
         const bytes = this.#bytes + cursor.valueEnd - cursor.valueStart;
-        // The first record of a turn may be larger than the share of the partition, and that of a page larger than the page.
+        // A partition's first record may exceed its share of the page, and the page's first record may exceed the page limit.
         const bytesEnd = this.#count === this.#countBefore ? this.#bytesMax : this.#bytesEnd;
         if (this.#count === this.#countEnd || (this.#count > 0 && bytes > bytesEnd)) return true;
         if (this.#count > 0) writer.comma();

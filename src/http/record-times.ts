@@ -1,4 +1,4 @@
-// Relates offsets and times of records.
+// Finds the offset for a timestamp, and the timestamp of the record at an offset.
 
 import type { TopicView } from "../broker/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -7,11 +7,11 @@ import { RecordCursor, type RecordSlice } from "../model/record.ts";
 import { invalidParameter } from "./schemas/check.ts";
 import type { HttpServices } from "./services.ts";
 
-/** Parameters that set a first time. */
+/** The request parameters that set the time from which records are read. */
 interface Since {
-  /** Milliseconds before now. */
+  /** The start time, in milliseconds before now. */
   readonly since?: number | undefined;
-  /** Milliseconds since 1970. */
+  /** The start time, as Unix time in milliseconds. */
   readonly since_ms?: number | undefined;
   readonly offset?: number | undefined;
 }
@@ -62,6 +62,6 @@ export function timeAt(
       ? batch.then(({ slices }) => timeOf(slices))
       : timeOf(batch.slices);
   });
-  // Damaged records are reported to whoever reads them.
+  // Ignore a damaged record here: a client that consumes it gets the error.
   return Promise.resolve(read).catch(() => undefined);
 }

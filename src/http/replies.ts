@@ -7,7 +7,7 @@ import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
 export const JSON_HEADERS = { headers: new Headers({ "content-type": "application/json" }) };
 
 /**
- * Adds the id of the log to a reply with offsets. A client that stores offsets can so detect that the log was replaced by a
+ * Adds the id of the log to a reply with offsets. A client that stores offsets can then detect that the log was replaced by a
  * restored backup.
  */
 export function withLogId(response: Response, logId: string): Response {

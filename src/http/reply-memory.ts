@@ -109,7 +109,7 @@ export class ReplyMemory {
     };
   }
 
-  /** The refusal when the limit is reached. */
+  /** The refusal when the memory limit for unread replies is reached. */
   overloaded(): Refusal {
     return refuse(
       "overloaded",

@@ -38,7 +38,7 @@ export interface RouteDoc {
     | "cluster"
     | "node"
     | "docs";
-  /** `open` needs no token. */
+  /** The access level that the route requires; `open`: no token is needed. */
   readonly access: Access | "open";
   /** The request affects all topics, so a token restricted to some topics is not sufficient. */
   readonly isForWholeNode?: boolean;
@@ -159,7 +159,7 @@ export function failed(
   route: string,
   error: unknown,
 ): Refusal {
-  // The place that found the damage has already logged it.
+  // The code that found the damage has already logged it.
   if (error instanceof DamagedRecords) return damageRefusal(error);
   services.logger.error("request_failed", {
     route,
@@ -249,7 +249,7 @@ export function guarded(services: HttpServices, doc: RouteDoc, handler: Handler)
 interface JsonOptions {
   /** Parses the text. Throws when it is not JSON. */
   readonly parse?: (text: string) => unknown;
-  /** Most bytes of the body, if it may have fewer than other bodies. */
+  /** Maximum size of the body in bytes, for a route with a lower limit than the general one. */
   readonly bytesMax?: number;
 }
 
@@ -283,7 +283,7 @@ export async function withJson<Body>(
     admission.release(reserved);
     return answer();
   }
-  // It may turn out that only the leader can answer. The body is then sent there, so its memory counts until then.
+  // Keep the body in case the request must be forwarded to the leader. Its memory stays reserved until then.
   forwarder.keep(call.request, bytes);
   try {
     return await answer();

@@ -145,13 +145,13 @@ export class HttpServer {
     this.#threads?.showState();
   }
 
-  /** What the HTTP API counts, at this moment. */
+  /** The current values of the HTTP counters, for metrics. */
   get probe() {
     const [stats, replyMemory, threads] = [this.#stats, this.#replyMemory, this.#threads];
     return {
-      /** Open connections, accurate to a few dozen. */
+      /** Number of open connections, accurate to a few dozen. */
       connections: this.#connections?.connections ?? 0,
-      /** Running HTTP threads. */
+      /** Number of running HTTP threads. */
       threads: threads?.size ?? 0,
       routes:
         threads === undefined
@@ -159,17 +159,17 @@ export class HttpServer {
           : Array.from(stats.routes, (route) => threads.countsOf(route)),
       tailReaders: stats.tailReaders,
       longPolls: stats.longPolls,
-      /** Queries and joins that are running. */
+      /** Number of queries and joins that are running. */
       streams: stats.streams,
       queries: this.#queries.counts,
       waitingWrites: this.#waiters.size + this.#deadlines.size + (threads?.waitingWrites ?? 0),
-      /** Bytes of request bodies. */
+      /** Bytes of request bodies in flight, on all threads. */
       inflightBytes: this.#admission.bytes + (threads?.bytesInFlight ?? 0),
       /** Bytes of replies that clients have not read yet. */
       replyBytes: replyMemory.bytes,
-      /** Readers that were disconnected to free memory for the replies of others. */
+      /** Number of readers that were disconnected to free memory for the replies of others. */
       readersCutOff: replyMemory.cutOff,
-      /** Requests sent to the leader, by what came of them. */
+      /** Number of requests forwarded to the leader, by outcome. */
       forwarded: this.#forwarder?.counts,
       /** Traffic of a topic through this node. */
       traffic: (topicId: number): Readonly<TopicTraffic> => stats.traffic(topicId),
@@ -279,7 +279,7 @@ export class HttpServer {
     this.#look.unref();
   }
 
-  /** Switches to another backend. The one before it held no data. */
+  /** Switches the routes to another backend. The previous backend held no data. */
   serve(backend: HttpBackend): void {
     const services = this.#services;
     assert(services !== undefined, "The server is already listening");

@@ -16,13 +16,13 @@ import type { HttpStats } from "./stats.ts";
 import type { Waiters } from "./waiters.ts";
 import type { WriteDeadlines } from "./write-deadlines.ts";
 
-/** What the broker does for writes of records and keys. An HTTP thread passes that on to the thread of the log. */
+/** The broker methods for writes of records and keys. An HTTP thread forwards these writes to the main thread. */
 export type WriteBroker = Pick<
   BrokerApi,
   "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic"
 >;
 
-/** The objects that the routes for such writes need. */
+/** The dependencies of the routes that write records and keys. */
 export type WriteServices = Pick<
   HttpServices,
   | "config"

@@ -1,5 +1,5 @@
 // Short-lived tokens that a node signs and does not store. The signature is made with the token of the client that asked for
-// it, so every node with the same configured tokens accepts it, and it ends with that token.
+// it, so every node with the same configured tokens accepts it, and removing that token revokes it.
 //
 // token: `ayder-` | payload, base64url of JSON | `.` | HMAC-SHA256 of the payload, base64url
 
@@ -19,7 +19,7 @@ export interface SignedGrant {
 const signatureOf = (payload: string, secret: string): Buffer =>
   createHmac("sha256", secret).update(START).update(payload).digest();
 
-/** Signs a token. @param secret The configured token that vouches for it. */
+/** Signs a token. @param secret The configured token that is used as the signing key. */
 export function signToken(grant: SignedGrant, secret: string): string {
   const payload = Buffer.from(JSON.stringify(grant)).toString("base64url");
   return `${START}${payload}.${signatureOf(payload, secret).toString("base64url")}`;
@@ -27,7 +27,7 @@ export function signToken(grant: SignedGrant, secret: string): string {
 
 /**
  * Verifies a token against the configured tokens.
- * @returns its permissions and the configured token that vouches for it; undefined when it is not valid, or has expired.
+ * @returns its permissions and the configured token that signed it; undefined when it is not valid, or has expired.
  */
 export function readSignedToken(
   text: string,
@@ -38,7 +38,7 @@ export function readSignedToken(
   const given = Buffer.from(signature, "base64url");
   const by = tokens.find(({ access, secret }) => {
     const own = signatureOf(payload, secret);
-    // Who has a token can sign with it, so only tokens with full access vouch for others.
+    // Any holder of a token can compute a signature with it, so only signatures by full-access tokens are accepted.
     return access === "full" && given.length === own.length && timingSafeEqual(given, own);
   });
   if (by === undefined) return undefined;
@@ -46,7 +46,7 @@ export function readSignedToken(
   return grant !== undefined && grant.expiresMs > Date.now() ? { grant, by } : undefined;
 }
 
-/** Reads a payload. A client may have written it, with a token of its own. */
+/** Parses the payload of a signed token. The payload is untrusted: a client can sign one with its own token. */
 function payloadOf(text: string): SignedGrant | undefined {
   try {
     const { access, topics, expiresMs } = JSON.parse(Buffer.from(text, "base64url").toString());

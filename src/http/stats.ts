@@ -5,17 +5,17 @@ import type { LoopTrace } from "../lib/loop-trace.ts";
 
 const STATUS_MAX = 600;
 
-/** Seconds, from 50 microseconds to 26 seconds. */
+/** Bucket bounds of the latency histogram in seconds, from 50 microseconds to 26 seconds. */
 const LATENCY_BOUNDS = doublingBounds(0.000_05, 20);
 
-/** Doubles that the counts of one route take. */
+/** Number of Float64 elements that the counters of one route take. */
 export const ROUTE_NUMBERS = STATUS_MAX + Histogram.size(LATENCY_BOUNDS);
 
-/** What was counted of one route. */
+/** The request counts and the latency histogram of one route. */
 export class RouteCounts {
   readonly route: string;
   readonly method: string;
-  /** Requests by status. */
+  /** Number of requests by status. */
   readonly byStatus: Float64Array;
   readonly latency: Histogram;
   readonly numbers: Float64Array;
@@ -33,7 +33,7 @@ export class RouteCounts {
     this.latency = new Histogram(LATENCY_BOUNDS, numbers.subarray(STATUS_MAX));
   }
 
-  /** These counts and those that other threads have for the same route. */
+  /** Returns the sum of these counters and other threads' counters for the same route. */
   plus(others: readonly Float64Array[]): RouteCounts {
     const sum = this.numbers.slice();
     for (const numbers of others)

@@ -19,7 +19,7 @@ export const tooManyRows = (form: ReplyForm, parameter: string, rows = 0): Refus
         `must be at most ${limits.STREAM_ROWS_MAX}, or the request must accept application/x-ndjson`,
       );
 
-/** Builds a request. @param spec The query or join without its sources. */
+/** Builds the request for a query process. @param spec The query or join without its sources. */
 export function streamRequest(
   kind: "query" | "join",
   form: ReplyForm,

@@ -18,7 +18,7 @@ export interface OpenSource {
   readonly source: StreamSource;
 }
 
-/** Opens a source. @param name Name of the request parameter, for error messages. */
+/** Resolves the topic and offsets that a query reads. @param name Name of the request parameter, for error messages. */
 export async function openSource(
   services: HttpServices,
   call: Call,

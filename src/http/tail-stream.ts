@@ -46,7 +46,7 @@ const TOPIC_DELETED = "topic_deleted";
 const offsetsText = (offsets: readonly number[]): string =>
   offsets.map((offset, partition) => `${partition}:${offset}`).join();
 
-/** What one client gets that tails a topic or one of its partitions. */
+/** Produces the stream for one client that tails a topic or one of its partitions. */
 export class TailSource implements StreamSource {
   readonly #services: HttpServices;
   readonly #request: TailRequest;
@@ -54,7 +54,7 @@ export class TailSource implements StreamSource {
   #topic: TopicView | undefined;
   /** The next offset of each partition that the tail reads. */
   #offsets: number[];
-  /** Index in `#offsets` of the partition that comes next: each one has its turn. */
+  /** Index in `#offsets` of the next partition to read, in round-robin order. */
   #turn = 0;
 
   constructor(services: HttpServices, request: TailRequest, { topic, offsets }: TailStart) {

@@ -18,7 +18,7 @@ import { notConfirmed } from "./write-deadlines.ts";
 /** The write is committed, but not yet synced on as many nodes as requested. */
 const SYNCED_LATER = 2;
 
-/** Bits of the number of a waiter. The broker keeps 31: the others say which thread the waiter belongs to. */
+/** Bits in the id of a waiting write. The broker stores 31 bits: the remaining ones identify the thread. */
 export const WAITER_BITS = 28;
 // The number of a waiter consists of the slot, and of a generation that changes when an abandoned slot is reused.
 const SLOT_BITS = 17;
@@ -38,7 +38,7 @@ const handOut = (resolve: Resolve): void => {
   handedOut = resolve;
 };
 
-/** The slot table. The broker reports completions to it. */
+/** The table of waiting writes, with one slot each. The broker reports completions to it. */
 export class Waiters implements ProduceSink {
   submittedMs = 0;
   /** How many writes may wait here. */
@@ -212,7 +212,7 @@ export class Waiters implements ProduceSink {
     this.#release(slot);
   }
 
-  /** Ends such a slot with a refusal. */
+  /** Ends a slot that the broker will not complete, and answers its client with a refusal. */
   refuse(slot: number, refusal: Refusal): void {
     this.close(slot, this.#errors.reply(refusal, this.#requests[slot]));
   }

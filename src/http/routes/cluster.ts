@@ -1,4 +1,4 @@
-// Routes with which operators show and change the members of the cluster. The implementation behind the port decides which
+// Routes with which operators show and change the members of the cluster. The broker decides which
 // changes are valid.
 
 import { fail, succeed } from "../../lib/result.ts";

@@ -62,7 +62,7 @@ export const consumeRoutes = (services: HttpServices): readonly Route[] => [
   }),
 ];
 
-/** The group and what it reads. @param partition Undefined: all partitions. */
+/** The path parameters of a consume request. @param partition Undefined: all partitions. */
 interface Path {
   readonly topic: string;
   readonly group: string;
@@ -82,11 +82,11 @@ interface Poll {
   readonly endMs: number;
   /** Number of records that end the wait. */
   readonly wantedRecords: number;
-  /** When the wait ends although there are fewer records. Set when there is the first one. */
+  /** When the long poll ends even with too few records (`linger_ms`). Set when the first record is available. */
   lingerEndMs: number | undefined;
 }
 
-/** Positions that were found before. */
+/** The topic and offsets that were already resolved for a consume request, for example before a long poll. */
 interface Known {
   /** Id of the topic; 0 if it did not exist. */
   readonly topicId: number;
@@ -227,8 +227,8 @@ function wait(
   if (leftMs <= 0 || request.signal.aborted) return undefined;
   return longPoll(services, request, leftMs, subscribe).then(async (over) => {
     if (!over.ok) return over;
-    // One record can wake thousands of requests, each of which looks at all partitions. The object keeps the queue of readers
-    // from waiting for the outcome.
+    // One record can wake thousands of requests, each of which looks at all partitions. The outcome is wrapped in an object so
+    // that the read scheduler does not await it.
     const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
     return seen.outcome;
   });
@@ -259,7 +259,7 @@ function reply(
     );
   }
   const before = parts.map(({ nextOffset }) => nextOffset);
-  // The group alone does not know these positions.
+  // Report positions that the request set explicitly: they do not follow from the group's committed offsets.
   const isAsked = ({ partition }: PagePart): boolean =>
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;

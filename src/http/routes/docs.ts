@@ -47,7 +47,7 @@ const html = (text: string) =>
     }),
   );
 
-/** The policy of the console: it consists of files of this node, and sends requests to it alone. */
+/** The headers of the console. Its content security policy allows files from and requests to this node only. */
 const CONSOLE_HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -70,7 +70,7 @@ const asset = (path: string, type: string) => () =>
     }),
   );
 
-/** A file of the documentation. Drawings have their style inside. */
+/** Replies with a file of the documentation. Drawings contain inline styles. */
 const docsFile = ({ type, text }: { readonly type: string; readonly text: string }) =>
   succeed(
     new Response(text, {

@@ -19,7 +19,7 @@ import { tooManyReaders } from "../waiting.ts";
 export interface WatchRequest {
   readonly namespace: string;
   readonly prefix: Uint8Array;
-  /** The first batch; `start`: first all keys; undefined: only future changes. */
+  /** The batch id at which the watch starts; `start`: send all existing keys first; undefined: only future changes. */
   readonly from: number | "start" | undefined;
 }
 
@@ -29,7 +29,7 @@ const HEADERS = {
   "x-accel-buffering": "no",
 } as const;
 
-/** Replies with the stream. */
+/** Replies with a stream of the changes to a namespace's keys. */
 export function watchKeys(
   services: HttpServices,
   request: Request,
@@ -91,16 +91,16 @@ const keepAliveAt = (nextIndex: number): Uint8Array =>
 const end = (reason: string): StreamEnd =>
   new StreamEnd(encoder.encode(`event: end\ndata: {"reason":"${reason}"}\n\n`));
 
-/** What one client gets that watches one namespace. */
+/** Produces the events for one client that watches one namespace. */
 class Watch implements StreamSource {
   readonly hello = HELLO;
   readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
   readonly #services: HttpServices;
   readonly #asked: WatchRequest;
   #nextIndex: number;
-  /** While the present keys are sent: the last one that was sent. */
+  /** The last key sent, while the initial listing of existing keys is in progress. */
   #lastKey: Uint8Array | undefined;
-  /** After the present keys: the last batch whose changes may have come between them. */
+  /** Set after the initial listing of keys: the last batch that was applied while the listing ran. */
   #readyIndex: number | undefined;
 
   /** @param nextIndex The first batch; undefined: first all keys that exist now. */
@@ -158,7 +158,7 @@ class Watch implements StreamSource {
     if (!found.ok) return undefined;
     const { keys, next_after: next } = found.value;
     this.#lastKey = next === null ? undefined : encoder.encode(next);
-    // Changes since the watch began may be in the listing or not, so all of them follow it.
+    // The listing may or may not include changes since the watch began, so all of them are sent after it.
     if (next === null) this.#readyIndex = this.#services.broker.appliedBatchId;
     const batch = this.#nextIndex - 1;
     const events = keys.map(
@@ -167,7 +167,7 @@ class Watch implements StreamSource {
     return encoder.encode(events.join(""));
   }
 
-  /** The event that ends the present keys, when all changes that came between them were sent. */
+  /** The `ready` event, which follows the initial listing of keys and all changes that were made during the listing. */
   #readyText(): string {
     const index = this.#readyIndex;
     if (index === undefined || this.#nextIndex <= index) return "";
@@ -183,7 +183,7 @@ class Watch implements StreamSource {
       ({ key }) => Buffer.compare(key.subarray(0, prefix.length), prefix) === 0,
     );
     const lines = shown.map((change, i) => {
-      // Only the last event of a batch has an `id`: a client that is disconnected before it gets the whole batch again.
+      // Only the last event of a batch has an `id`: a client that is disconnected before that event gets the whole batch again.
       const isLast = shown[i + 1]?.index !== change.index;
       return eventOf(this.#services, change, isLast);
     });

@@ -270,7 +270,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { watch, from, prefix = NO_VALUE } = query.value;
   if (watch === true) return watchKeys(services, call.request, { namespace, prefix, from });
   return confirmed(services, query.value, async () => {
-    // Changes after this batch may be in the listing or not.
+    // The listing may or may not include changes after this batch.
     const batchId = services.broker.appliedBatchId;
     const page = await pageOfKeys(services, namespace, query.value);
     return page.ok

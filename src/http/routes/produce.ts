@@ -79,7 +79,7 @@ class ProduceHandler implements WriteHandler {
   readonly bodyName: string;
   readonly #services: WriteServices;
   readonly #isBatch: boolean;
-  // Both are filled and used within one turn of the event loop, so all requests can share them.
+  // The query and request objects are filled and used within one turn of the event loop, so all requests can share them.
   readonly #query = new ProduceQuery();
   readonly #request = emptyRequest();
 
@@ -179,7 +179,7 @@ function delayOf({ delayMs, notBeforeMs }: ProduceQuery): [string, string] | und
   return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
 }
 
-/** Headers of every HTTP/1.1 request with a body and a token. A request that has no others has none for its records. */
+/** Number of headers in every HTTP/1.1 request with a body and a token. A request with no more has no record headers. */
 const USUAL_HEADERS = 3;
 const HEADER_PREFIX = "record-";
 /** The trace that a record belongs to (W3C Trace Context). */
@@ -217,10 +217,10 @@ export class ProduceQuery {
   /** The offset that the first record must get; -1: not given. */
   expectedOffset = -1;
   ack: Ack = "configured";
-  /** -1: not given. 0: the write is answered as soon as the leader has synced it. */
+  /** The `timeout_ms` parameter; -1: not given. 0: the write is answered as soon as the leader has synced it. */
   timeoutMs = -1;
   hasTiming = false;
-  /** Milliseconds and a time (epoch ms) by which work queues delay the record; -1: not given. */
+  /** When work queues may deliver the record: after a delay in ms, or at a Unix time in ms; -1: not given. */
   delayMs = -1;
   notBeforeMs = -1;
 

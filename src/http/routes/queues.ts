@@ -171,7 +171,7 @@ const shownStatus = (status: QueueStatus) => ({
   trouble: status.trouble ?? null,
 });
 
-/** The reply for a group that is a work queue. Only the leader knows its numbers. */
+/** The reply for a group that is a work queue. Only the leader knows its message counts. */
 export function showQueue(
   services: HttpServices,
   { topic, group }: InferOutput<typeof GroupPath>,
@@ -222,7 +222,7 @@ async function lease(
     return fail(tooManyReaders());
   const request = { topic, group, limit, leaseMs, isWaiting: waitMs > 0 };
   const settlements = (body.ack ?? []).map((name) => ({ kind: "ack" as const, lease: name }));
-  // Both are decided in this turn, so they share a log entry.
+  // The settlements and the new lease are submitted in the same event-loop turn, so they share a log entry.
   const settling =
     settlements.length > 0 ? broker.queues.settle({ topic, group, settlements }) : undefined;
   const { leased, leave } = broker.queues.lease(request);
@@ -245,13 +245,13 @@ async function lease(
   }
   const results = settled?.value.map((outcome, i) => ({ lease: settlements[i]?.lease, outcome }));
   const reply = new LeasedRecords(broker, topicId, results);
-  // A worker that is gone gets nothing.
+  // Send no messages to a worker that has disconnected.
   const left = signal.aborted ? messages : await reply.add(messages);
   await release(services, topic, group, left);
   return reply.finish(services);
 }
 
-/** Gives messages back that do not fit into the reply. */
+/** Releases the leases of messages that do not fit into the reply. */
 async function release(
   { broker, deadlines }: HttpServices,
   topic: string,
@@ -263,7 +263,7 @@ async function release(
     kind: "release" as const,
     lease: name,
   }));
-  // Without an answer, the leases run out.
+  // The result is ignored: if the release fails, the leases expire.
   await deadlines.bound(broker.queues.settle({ topic, group, settlements }));
 }
 

@@ -1,4 +1,4 @@
-// Runs SQL statements over topics. A process apart runs them, and this file finds its tables.
+// The route for SQL statements over topics. A child process runs each statement; the node finds its tables.
 
 import { limits } from "../../config/mod.ts";
 import { parseJson } from "../../lib/json.ts";

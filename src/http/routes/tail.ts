@@ -88,7 +88,7 @@ const TYPES: Readonly<Record<TailForm, string>> = {
   raw: "application/octet-stream",
 };
 
-/** @param partition Undefined: all partitions. */
+/** The path parameters of a tail. An undefined `partition` means all partitions. */
 interface Path {
   readonly topic: string;
   readonly partition: number | undefined;
@@ -98,7 +98,7 @@ type Query = InferOutput<typeof TailQuery> & {
   readonly offsets?: ReadonlyMap<number, number> | undefined;
 };
 
-/** Where a client wants to start. */
+/** The offsets at which a client wants its tail to start. */
 interface Wanted {
   readonly path: Path;
   /** The first requested offset of a partition; negative: the first readable one; undefined: only future records. */
@@ -143,7 +143,7 @@ async function tail(
 }
 
 /**
- * Finds where a tail starts. If a client resumes behind the end, the topic may have been deleted and created again: then the
+ * Finds where a tail starts. If a client resumes past the end, the topic may have been deleted and created again: then the
  * client gets the new topic from its start. But this node may also lag, so it first confirms that it is up to date.
  */
 async function startOf(
@@ -175,7 +175,7 @@ async function wantedOf(
   const { offset, offsets } = query;
   const asked: Wanted = {
     path,
-    // 0 means the first readable record of a whole topic, where it is not the offset of a certain record.
+    // In a tail of a whole topic, offset 0 means the first readable record of each partition.
     offsetOf: (at) =>
       offsets?.get(at) ?? (path.partition === undefined && offset === 0 ? -1 : offset),
     isResumed: false,

@@ -1,9 +1,9 @@
 // An example for the JSON body of each route, by the id of its operation. Swagger UI fills them in, so they must work as they
-// are, and must not create what nobody wants.
+// are, and must not create unwanted data.
 
 const ORDERS = { topic: "orders", limit: "all" };
 
-/** The examples. */
+/** Example request bodies by OpenAPI operation id. */
 export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   createTopic: { name: "orders", partitions: 8 },
   commit: { topic: "orders", group: "billing", offsets: { 0: 11, 3: 3 } },

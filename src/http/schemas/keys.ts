@@ -34,7 +34,7 @@ export const KeyPath = v.object({
   key: keyInPath("The key: 1 to 1024 bytes of UTF-8, percent-encoded. It may contain `/`.", "17"),
 });
 
-/** Query of a put. */
+/** URL parameters of a put. */
 export const PutKeyQuery = v.object({
   cas: integer(
     0,
@@ -68,13 +68,13 @@ export const PutKeyQuery = v.object({
 
 const { ttl_ms: _, renew: __, ...deleteEntries } = PutKeyQuery.entries;
 
-/** Query of the deletion of one key. */
+/** URL parameters of the deletion of one key. */
 export const DeleteKeyQuery = v.object({
   ...deleteEntries,
   cas: integer(0, SAFE_MAX, "Delete only if the key has this `cas`."),
 });
 
-/** Query of the deletion of many keys. */
+/** URL parameters of the deletion of many keys. */
 export const DeleteKeysQuery = v.object({
   prefix: bytes(1, KV_KEY_BYTES_MAX, "Delete only keys with this prefix."),
   all: flag("`1`: delete all keys of the namespace."),
@@ -83,10 +83,10 @@ export const DeleteKeysQuery = v.object({
   ack: PutKeyQuery.entries.ack,
 });
 
-/** Query of a read of a key. */
+/** URL parameters of a read of a key. */
 export const GetKeyQuery = v.object(consistency);
 
-/** Query of a list or a watch of keys. */
+/** URL parameters of a list or a watch of keys. */
 export const ListKeysQuery = v.object({
   prefix: bytes(0, KV_KEY_BYTES_MAX, "Only keys with this prefix."),
   after: bytes(
@@ -131,7 +131,7 @@ const value = {
   value_b64: v.optional(base64InBody("The value as base64.")),
 };
 
-/** Query of a transaction. */
+/** URL parameters of a transaction. */
 export const TransactionQuery = v.object({
   timeout_ms: PutKeyQuery.entries.timeout_ms,
   timing: PutKeyQuery.entries.timing,

@@ -201,7 +201,7 @@ export const offsetsByPartition = (
 ): Parameter<ReadonlyMap<number, number> | undefined> =>
   parsed(offsetsIn, OFFSETS_RULE, description, "0:5,3:1");
 
-/** Where a page of a list begins: the `next_after` of the page before. */
+/** A pagination cursor: the `next_after` of the previous page. */
 export const pageMark = (description: string): Parameter<string | undefined> =>
   parsed(
     (text) => (text.includes("/") ? text : undefined),
@@ -210,7 +210,7 @@ export const pageMark = (description: string): Parameter<string | undefined> =>
     "orders/g1",
   );
 
-/** The number of a batch, or `start`. */
+/** A parameter that is a batch id or the word `start`. */
 export const batchOrStart = (description: string): Parameter<number | "start" | undefined> =>
   parsed(
     (text) => (text === "start" ? text : /^\d{1,15}$/.test(text) ? Number(text) : undefined),
@@ -227,7 +227,7 @@ export const tokenInUrl = (): Parameter<string | undefined> =>
     { schema: { type: "string" } },
   );
 
-/** Words to search for. */
+/** A parameter with search terms. */
 export const searchWords = (description: string): Parameter<string | undefined> => {
   const message = `must have at most ${SEARCH_CHARS_MAX} characters, percent-encoded`;
   return optional(v.pipe(decoded(message), v.maxLength(SEARCH_CHARS_MAX, message)), description, {
@@ -235,7 +235,7 @@ export const searchWords = (description: string): Parameter<string | undefined> 
   });
 };
 
-/** One of a few words. */
+/** A parameter that must be one of a fixed list of words. */
 export const word = <const Word extends string>(
   words: readonly Word[],
   description: string,
@@ -246,7 +246,7 @@ export const word = <const Word extends string>(
   });
 };
 
-/** `1` enables an option; `0` means the same as no value. */
+/** A boolean parameter: `1` enables an option; `0` means the same as no value. */
 export const flag = (description: string): Parameter<boolean | undefined> =>
   optional(
     v.pipe(
@@ -258,7 +258,7 @@ export const flag = (description: string): Parameter<boolean | undefined> =>
     { schema: { type: "string", enum: ["0", "1"] } },
   );
 
-/** Arbitrary bytes, percent-encoded where necessary. */
+/** A parameter with arbitrary bytes, percent-encoded where necessary. */
 export const bytes = (
   minimum: number,
   maximum: number,

@@ -150,7 +150,7 @@ export const RedriveBody = v.object({
   ),
 });
 
-/** Query of the list of unsettled messages. */
+/** URL parameters of the list of unsettled messages. */
 export const LeasesQuery = v.object({
   state: word(
     ["leased", "delayed"],
@@ -224,14 +224,14 @@ export const LeaseReply = v.strictObject({
   count,
 });
 
-/** Reply to settlements. */
+/** Reply to a request that settles leased messages (ack, retry, release, reject or extend). */
 export const SettleReply = v.strictObject({
   ok: yes,
   results,
   synced: yes,
 });
 
-/** Reply with unsettled messages. */
+/** Reply that lists the leased and waiting messages of a queue. */
 export const LeasesReply = v.strictObject({
   ok: yes,
   messages: v.array(
@@ -246,7 +246,7 @@ export const LeasesReply = v.strictObject({
   ),
 });
 
-/** Reply to a redrive. */
+/** Reply to a redrive, which sends dead letters back to their topics. */
 export const RedriveReply = v.strictObject({
   ok: yes,
   redriven: v.pipe(count, v.description("Messages that were written to their topics again.")),

@@ -4,7 +4,7 @@
 import * as v from "valibot";
 import { ERROR_CODES } from "../../model/errors.ts";
 
-/** A whole number from 0. */
+/** Schema of a non-negative integer. */
 export const count = v.pipe(v.number(), v.integer(), v.minValue(0));
 /** Every successful reply has `ok: true`. */
 export const yes = v.literal(true);
@@ -77,7 +77,7 @@ const fate = {
   sync_wait_us: v.optional(count),
 };
 
-/** Reply to a produce of one record. */
+/** Reply to a produce request for one record. */
 export const ProduceReply = v.strictObject({ ok: yes, offset: count, partition: count, ...fate });
 
 const keyFate = {
@@ -172,7 +172,7 @@ export const ListKeysReply = v.strictObject({
   ),
 });
 
-/** Reply to a produce of NDJSON records. */
+/** Reply to a produce request for NDJSON records. */
 export const ProduceBatchReply = v.strictObject({
   ok: yes,
   first_offset: count,
@@ -193,7 +193,7 @@ export const RecordReply = v.strictObject({
   headers: v.optional(v.record(v.string(), v.string())),
 });
 
-/** Reply to a consume. */
+/** Reply to a consume request. */
 export const ConsumeReply = v.strictObject({
   messages: v.array(RecordReply),
   count,
@@ -205,7 +205,7 @@ export const ConsumeReply = v.strictObject({
 const offsetsByPartition = (description: string) =>
   v.pipe(v.record(v.string(), count), v.description(description));
 
-/** Reply to a consume of all partitions. */
+/** Reply to a consume request for all partitions. */
 export const ConsumeTopicReply = v.strictObject({
   messages: v.array(RecordReply),
   count,
@@ -293,7 +293,7 @@ const groupEntries = {
   ),
 };
 
-/** A group. */
+/** Schema of a consumer group in a reply. */
 export const GroupFacts = v.strictObject(groupEntries);
 
 /** Reply with one group. */
@@ -336,7 +336,7 @@ export const ResetGroupReply = v.strictObject({
 /** Reply to the deletion of a group. */
 export const DeleteGroupReply = v.strictObject({ ok: yes, deleted: yes });
 
-/** A topic. */
+/** Schema of a topic in a reply. */
 export const TopicFacts = v.strictObject(topicEntries);
 
 /** Reply with one topic. */

@@ -53,7 +53,7 @@ export const GroupPath = v.object({
   group: labelInPath("Name of the consumer group.", "g1"),
 });
 
-/** Query of a backup. */
+/** URL parameters of a backup. */
 export const BackupQuery = v.object({
   ...consistency,
   skip_damaged: flag(
@@ -61,9 +61,7 @@ export const BackupQuery = v.object({
   ),
 });
 
-/**
- * Query of both produce routes. A property test checks that the faster parser in `routes/produce.ts` gives the same results.
- */
+/** URL parameters of both produce routes. A property test checks that the faster parser in `routes/produce.ts` agrees. */
 export const ProduceQuerySchema = v.object({
   partition: partitionInQuery(
     "Target partition. -1 or no value: selected by the record key, or evenly distributed without a key.",
@@ -149,7 +147,7 @@ const consumed = {
   ),
 };
 
-/** Query of a consume of one partition. */
+/** URL parameters of a consume request for one partition. */
 export const ConsumeQuery = v.object({
   offset: integer(
     -SAFE_MAX,
@@ -159,7 +157,7 @@ export const ConsumeQuery = v.object({
   ...consumed,
 });
 
-/** Query of a consume of all partitions. */
+/** URL parameters of a consume request for all partitions. */
 export const ConsumeTopicQuery = v.object({
   offsets: offsetsByPartition(
     "First offsets by partition. Default: the offset after the committed offset of the group.",
@@ -181,7 +179,7 @@ const tailed = {
   ),
 };
 
-/** Query of a tail of one partition. */
+/** URL parameters of a tail of one partition. */
 export const TailQuery = v.object({
   offset: integer(
     -SAFE_MAX,
@@ -191,7 +189,7 @@ export const TailQuery = v.object({
   ...tailed,
 });
 
-/** Query of a tail of all partitions. */
+/** URL parameters of a tail of all partitions. */
 export const TailTopicQuery = v.object({
   offsets: offsetsByPartition(
     "First offsets by partition. Default: only future records. `Last-Event-ID` overrides it.",
@@ -204,7 +202,7 @@ export const TailTopicQuery = v.object({
   ...tailed,
 });
 
-/** Query of the topic list. */
+/** URL parameters of the topic list. */
 export const TopicListQuery = v.object({
   limit: atMost(
     limits.TOPIC_LIST_MAX,
@@ -213,7 +211,7 @@ export const TopicListQuery = v.object({
   after: nameInQuery("Start after this name."),
 });
 
-/** Query of the group list. */
+/** URL parameters of the group list. */
 export const GroupListQuery = v.object({
   limit: atMost(
     limits.GROUP_LIST_MAX,
@@ -231,7 +229,7 @@ const RetentionRules = v.object({
   ),
 });
 
-/** Query of topic creation. */
+/** URL parameters of topic creation. */
 export const CreateTopicQuery = v.object({
   strict: flag("`1` refuses the request when the topic exists with other settings."),
 });
@@ -262,10 +260,10 @@ const committed = {
   offset: integerInBody(0, SAFE_MAX, "Offset of the last processed record."),
 };
 
-/** Commit of an offset in one partition. */
+/** Body of a request that commits an offset in one partition. */
 export const CommitBody = v.object({ ...group, ...committed });
 
-/** Commit of offsets in several partitions. */
+/** Body of a request that commits offsets in several partitions. */
 export const CommitOffsetsBody = v.object({
   ...group,
   offsets: v.pipe(
@@ -280,10 +278,10 @@ export const CommitOffsetsBody = v.object({
   ),
 });
 
-/** Either of the two, as the document shows them. */
+/** Body of a commit for one or several partitions, as the OpenAPI document shows it. */
 export const AnyCommitBody = v.union([CommitBody, CommitOffsetsBody]);
 
-/** Either of the two before it is known which. */
+/** The fields of both forms of a commit body, all optional: used to parse a body before its form is known. */
 export const CommitParts = v.partial(
   v.object({ ...CommitBody.entries, ...CommitOffsetsBody.entries }),
 );
@@ -309,7 +307,7 @@ export const TokenBody = v.object({
   ttl_s: v.optional(integerInBody(1, 86_400, "Seconds for which the token is valid. Default 600.")),
 });
 
-/** Query of the list of all groups. */
+/** URL parameters of the list of all groups. */
 export const AllGroupsQuery = v.object({
   topic: nameInQuery("Only the groups of this topic."),
   limit: atMost(
@@ -342,14 +340,14 @@ export const ResetGroupBody = v.object({
   dry_run: v.optional(v.pipe(v.boolean(), v.description("`true`: only show what would change."))),
 });
 
-/** Body of delete-before. */
+/** Body of a request that deletes the records below an offset. */
 export const DeleteBeforeBody = v.object({
   topic: nameInBody("Name of the topic."),
   partition: integerInBody(0, SAFE_MAX, "Number of the partition, from 0."),
   before_offset: integerInBody(0, SAFE_MAX, "The first offset that is kept."),
 });
 
-/** Body of retention. */
+/** Body of a request that sets a retention rule. */
 export const RetentionBody = v.object({
   topic: v.optional(
     v.pipe(
@@ -373,7 +371,7 @@ export const CollectBody = v.object({
   ),
 });
 
-/** Body of every change that names one node. */
+/** Body of every membership change that names one node. */
 export const NodeBody = v.object({ node_id: nameInBody("Id of the node.") });
 
 const textsInBody = (description: string) =>
@@ -404,7 +402,7 @@ export const HeldFilesBody = v.object({
   ),
 });
 
-/** Body of adding a node. */
+/** Body of a request that adds a node to the cluster. */
 export const AddNodeBody = v.object({
   node_id: nameInBody("Id of the node."),
   advertise_addr: hostPortInBody(

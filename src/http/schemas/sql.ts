@@ -93,7 +93,7 @@ export const SqlBody = v.object({
   ),
 });
 
-/** A checked body. */
+/** The validated body of an SQL request. */
 export type SqlQuery = v.InferOutput<typeof SqlBody>;
 
 const count = v.pipe(v.number(), v.integer(), v.minValue(0));

@@ -22,7 +22,7 @@ import { oneOf, SourceBody, text, texts } from "./stream-source.ts";
 /** The largest number that is accepted as a time: the range of a JavaScript date. */
 const TIME_MS_MAX = 8_640_000_000_000_000;
 
-/** Query parameters of both routes. */
+/** URL parameters of the query route and the join route. */
 export const StreamQuery = v.object({
   consistency: word(
     ["local", "linearizable"],

@@ -1,5 +1,5 @@
 // Finds members of a JSON body that its schema does not have. Valibot ignores them, so that a misspelt `filters` would be the
-// same as no filter at all. It also takes a list for an object.
+// same as no filter at all. Valibot also accepts an array in place of an object.
 
 import type { GenericSchema } from "valibot";
 import { nearestOf } from "../../lib/nearest.ts";
@@ -7,11 +7,11 @@ import { nearestOf } from "../../lib/nearest.ts";
 /** Longer names are cut: the search for the nearest name takes time for each character. */
 const NAME_CHARS_MAX = 64;
 
-/** A member that does not fit. */
+/** A member of a JSON body that the schema does not allow. */
 export interface StrayMember {
   /** Path of the unknown member, such as `source.topics` or `filter.0.opp`. */
   readonly name: string;
-  /** Continues a sentence that begins with "it". */
+  /** The violated rule, for the error message. It continues a sentence that begins with "it". */
   readonly rule: string;
   readonly value: unknown;
 }
@@ -50,7 +50,7 @@ function find(outer: Schema, input: unknown, path: readonly string[]): StrayMemb
   return option && find(option, input, path);
 }
 
-/** The option of a union that the input means: the one that knows most of its members. */
+/** The option of a union schema that best matches the input: the one that defines most of the input's members. */
 function optionFor(options: readonly Schema[], input: object): Schema | undefined {
   const kind = Array.isArray(input) ? "array" : "object";
   const names = Object.keys(input);
@@ -87,7 +87,7 @@ function findInObject(
   return undefined;
 }
 
-/** The schema inside of pipes, of recursive references, and of what makes a value optional or nullable. */
+/** Unwraps a schema from pipes, recursive references, and optional or nullable wrappers. */
 function innermost(schema: Schema): Schema {
   const inner = schema.pipe?.[0] ?? schema.wrapped ?? schema.getter?.(undefined);
   return inner === undefined || inner === schema ? schema : innermost(inner);

@@ -1,4 +1,4 @@
-// The frames between an HTTP thread and the thread of the log, and the memory that all of them share.
+// The frames between an HTTP thread and the main thread, which owns the log, and the memory that all threads share.
 
 import { limits } from "../../config/mod.ts";
 import { decodeText, encodeText } from "../../lib/bytes.ts";
@@ -7,51 +7,51 @@ import type { KvWrite } from "../../model/kv.ts";
 import type { Ack, ProduceRequest } from "../../model/produce.ts";
 import { ROUTE_NUMBERS } from "../stats.ts";
 
-/** What an HTTP thread sends. The numbers of each frame stand behind it. */
+/** The kinds of frames that an HTTP thread sends to the main thread. A frame has numeric fields and bytes. */
 export const TO_LOG = {
-  /** A produce request: `writeProduce`. */
+  /** A produce request, encoded by `writeProduce`. */
   produce: 1,
-  /** A whole request: its number, the length of its head. The bytes are the head as JSON, then the body. */
+  /** A forwarded HTTP request. Fields: request number, length of the head. Bytes: the head as JSON, then the body. */
   request: 2,
-  /** The client is ready for more of a reply: the number of the request. */
+  /** The client is ready for the next chunk of a reply. Field: request number. */
   more: 3,
-  /** The client has left: the number of the request. */
+  /** The client has disconnected. Field: request number. */
   gone: 4,
   /** Asks for the id of a topic. The bytes are its name. */
   topic: 5,
-  /** Flow control of whole requests: how many bytes of the window the requests since the last such frame take. */
+  /** Flow control of forwarded requests. Field: bytes of the window used since the last `window` frame. */
   window: 6,
-  /** A put or deletion of a key: `writeKeyWrite`. */
+  /** A put or deletion of a key, encoded by `writeKeyWrite`. */
   key: 7,
 } as const;
 
-/** What the thread of the log sends. */
+/** The kinds of frames that the main thread sends to an HTTP thread. */
 export const TO_HTTP = {
-  /** A write is stored: waiter, the outcome as `ProduceSink.produced` gets it, milliseconds from its way to the disk until now. */
+  /** A write is stored. Fields: waiter id, the outcome as in `ProduceSink.produced`, ms since submission to the disk. */
   produced: 1,
-  /** A write is refused: waiter. The bytes are the refusal as JSON. */
+  /** A write is refused. Field: waiter id. Bytes: the refusal as JSON. */
   refused: 2,
   /**
    * An HTTP reply. The frame's numbers are the request number, the status, the length of the headers, and a value of `BODY`.
    * The frame's bytes are the headers as JSON, then the body.
    */
   reply: 3,
-  /** More of a reply: number of the request, 1 if more will follow. */
+  /** The next chunk of a streamed reply. Fields: request number, 1 if more chunks follow. */
   piece: 4,
-  /** A reply that ends in the middle: number of the request. */
+  /** A streamed reply was aborted. Field: request number. */
   broken: 5,
-  /** The connection of a request may be silent for long: its number. */
+  /** Disables the idle timeout of a request's connection. Field: request number. */
   keepOpen: 6,
-  /** A topic: its id, the state of the topics for which that holds. The bytes are its name. */
+  /** Answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid. Bytes: topic name. */
   topic: 7,
-  /** The requests before a `window` frame are read: the number from that frame. */
+  /** Acknowledges a `window` frame: all requests before it were read. Field: the byte count from that frame. */
   window: 8,
 } as const;
 
 /** The body in a reply frame: complete and sent with its length, complete and sent in chunks, or only its beginning. */
 export const BODY = { sized: 0, chunked: 1, begun: 2 } as const;
 
-/** The head of a whole request or of its reply. */
+/** The HTTP headers of a forwarded request or of its reply, as name-value pairs. */
 export type Head = readonly (readonly [string, string])[];
 
 const ACKS: readonly Ack[] = ["configured", "leader", "majority", "all"];
@@ -92,7 +92,7 @@ export function writeProduce(out: QueueWriter, waiter: number, request: ProduceR
   bytes.set(body, from);
 }
 
-/** Reads such a frame into `request`, whose parts then lie in the memory of the frame. */
+/** Decodes a produce frame into `request`, whose byte arrays then point into the frame's memory. */
 export function readProduce(
   numbers: Float64Array,
   at: number,
@@ -145,7 +145,7 @@ export function writeKeyWrite(out: QueueWriter, waiter: number, write: KvWrite):
   }
 }
 
-/** Reads such a frame. The bytes are copied, because the broker may keep them until the write is applied. */
+/** Decodes the frame of a key write. The bytes are copied, because the broker may keep them until the write is applied. */
 export function readKeyWrite(
   numbers: Float64Array,
   at: number,
@@ -170,7 +170,7 @@ export function readKeyWrite(
   };
 }
 
-/** Thread 0 is that of the log. */
+/** HTTP threads are numbered from 1; thread 0 is the main thread. */
 const THREADS_MAX = limits.HTTP_THREADS_MAX;
 
 /** The routes that HTTP threads serve themselves. */
@@ -182,7 +182,7 @@ const OWN_ROUTES = [
   "DELETE /kv/:namespace/*",
 ];
 
-/** Int32 fields; bytes in flight by thread; waiting writes by thread; the counts of the routes by thread. */
+/** Layout of the shared memory: Int32 fields, then bytes in flight, waiting writes and route counters, each by thread. */
 const FIELDS_BYTES = 64;
 const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
@@ -194,7 +194,7 @@ export class SharedNumbers {
   readonly #writes: Float64Array;
   readonly #counts: Float64Array;
 
-  /** @param memory That of another thread; undefined: creates it. */
+  /** @param memory The shared buffer that another thread created; undefined: a new one is allocated. */
   constructor(
     memory = new SharedArrayBuffer(FIELDS_BYTES + 8 * (2 + THREAD_NUMBERS) * (THREADS_MAX + 1)),
   ) {
@@ -216,7 +216,7 @@ export class SharedNumbers {
     Atomics.store(this.#fields, 0, Number(isWritable));
   }
 
-  /** Changes whenever the name of a topic may have got another id. */
+  /** A version number that changes whenever cached topic ids may have become stale. */
   get topicsState(): number {
     return Atomics.load(this.#fields, 1);
   }
@@ -236,7 +236,7 @@ export class SharedNumbers {
     this.#bytes[thread] = bytes;
   }
 
-  /** Writes that wait for their outcome on the HTTP threads. */
+  /** Number of writes that wait for their outcome on the HTTP threads. */
   get waitingWrites(): number {
     return this.#writes.reduce((sum, writes) => sum + writes, 0);
   }
@@ -245,7 +245,7 @@ export class SharedNumbers {
     this.#writes[thread] = writes;
   }
 
-  /** Where a thread counts the requests of a route; undefined for a route that only the thread of the log serves. */
+  /** Where a thread counts the requests of a route; undefined for a route that only the main thread serves. */
   countsOf(thread: number, method: string, path: string): Float64Array | undefined {
     const i = OWN_ROUTES.indexOf(`${method} ${path}`);
     if (i < 0) return undefined;
@@ -254,6 +254,6 @@ export class SharedNumbers {
   }
 }
 
-/** Writes that may wait on each of several threads. */
+/** Maximum number of writes that may wait on each of several threads. */
 export const waitersPerThread = (threads: number): number =>
   Math.floor(limits.WAITERS_MAX / threads);

@@ -1,5 +1,5 @@
 // One HTTP thread: accepts connections on the port that all HTTP threads share. It answers writes of records and keys with the
-// routes that a node without HTTP threads uses, and passes all other requests to the thread of the log.
+// routes that a node without HTTP threads uses, and passes all other requests to the main thread.
 
 import type { Config, Token } from "../../config/mod.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -34,7 +34,7 @@ import type { FromHttpThread, ThreadStart } from "./thread-messages.ts";
 
 type Serve = (request: Bun.BunRequest) => Response | Promise<Response>;
 
-/** The URL of a key whose namespace needs no decoding. The app on the thread of the log finds the route of all other URLs. */
+/** The URL of a key whose namespace needs no decoding. The app on the main thread finds the route of all other URLs. */
 const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
 
 /** A server for HTTP in a thread of its own. */
@@ -58,7 +58,7 @@ export class HttpThread {
   #former: Bun.Server<unknown> | undefined;
   #cancelLetGo: () => void = () => undefined;
 
-  /** @param tell Sends a message to the thread of the log. */
+  /** @param tell Sends a message to the main thread. */
   constructor(start: ThreadStart, logger: Logger, tell: (message: FromHttpThread) => void) {
     const { config, thread } = start;
     this.#config = config;
@@ -109,7 +109,7 @@ export class HttpThread {
   }
 
   /**
-   * Starts to listen. A server that listens already has the former certificate: it asks its clients to reconnect.
+   * Starts to listen. A running server, which has the old certificate, asks its clients to reconnect.
    * @throws FatalError when it cannot listen.
    */
   listen(place: Place): Listening {
@@ -133,7 +133,7 @@ export class HttpThread {
     }
   }
 
-  /** Closes the newest server again. The former one stays. */
+  /** Rolls back a certificate renewal: closes the newest server and keeps the previous one. */
   keepFormer(): void {
     if (this.#former === undefined) return;
     void this.#server?.stop(true);
@@ -150,7 +150,7 @@ export class HttpThread {
     this.#former = undefined;
   }
 
-  /** The thread of the log has written something, or has made room. */
+  /** Called when the main thread has written frames to a shared queue, or has freed space in one. */
   woken(): void {
     this.#nowMs = performance.now();
     this.#in.drain();
@@ -162,7 +162,7 @@ export class HttpThread {
     this.#services.authority = new Authority(tokens, this.#services.authority);
   }
 
-  /** Answers all waiting writes with what is known of them. */
+  /** Answers all waiting writes with the outcome known so far. */
   endWrites(): void {
     this.#waiters.endAll();
   }
@@ -195,7 +195,7 @@ export class HttpThread {
     const { authority } = this.#services;
     return (
       this.#shared.isWritable &&
-      // Only one thread can count the requests of a token.
+      // Requests with a rate-limited token go to the main thread, because only one thread can count them.
       !(authority.hasLimits && grantOf(this.#services, request)?.limiter !== undefined) &&
       !(this.#config.hasKnownToken && foreignHostRefusal(request) !== undefined)
     );
@@ -220,7 +220,7 @@ export class HttpThread {
   /** Publishes all frames of this pass of the event loop together. */
   readonly #send = (): void => {
     if (this.#isSending) return;
-    // A single client would only wait longer.
+    // With fewer than two waiting writes, batching frames would only add latency.
     if (this.#waiters.size < 2) {
       this.#publish();
       return;

@@ -1,4 +1,4 @@
-// All HTTP threads, as the log's thread sees them: starts and stops them, and sends each outcome to the thread whose client
+// All HTTP threads, as the main thread sees them: starts and stops them, and sends each outcome to the thread whose client
 // waits for it.
 
 import type { Config, Token } from "../../config/mod.ts";
@@ -12,13 +12,13 @@ import { SharedNumbers, TO_HTTP } from "./frames.ts";
 import type { ThreadBackend } from "./incoming-requests.ts";
 import { ThreadLink } from "./thread-link.ts";
 
-/** The number of the thread follows the bits of the waiter. */
+/** The low bits of a waiter id identify the waiting write; the bits above them hold the thread number. */
 const WAITER_MASK = (1 << WAITER_BITS) - 1;
 
 /** All HTTP threads of a node. The broker reports the outcomes of all produce requests here. */
 export class HttpThreads implements ProduceSink {
   #submittedMs = 0;
-  /** How long ago that was: the threads have clocks of their own. */
+  /** Milliseconds since the write was submitted to the disk. An age is sent because each thread has its own clock. */
   #ageMs = 0;
   readonly #config: Config;
   readonly #own: ProduceSink;
@@ -28,7 +28,7 @@ export class HttpThreads implements ProduceSink {
   #services: HttpServices | undefined;
   #port = 0;
 
-  /** @param own Gets the outcomes of writes that the thread of the log itself has submitted. */
+  /** @param own Gets the outcomes of writes that the main thread itself has submitted. */
   constructor(config: Config, own: ProduceSink) {
     this.#config = config;
     this.#own = own;
@@ -56,7 +56,7 @@ export class HttpThreads implements ProduceSink {
     await Promise.all(this.#threads.map((thread) => thread.listen(place)));
   }
 
-  /** Tells the HTTP threads whether this node accepts writes, and whether they still know the topics. */
+  /** Tells the HTTP threads whether this node accepts writes, and whether their cached topic ids are still valid. */
   showState(): void {
     const services = this.#services;
     if (services === undefined) return;
@@ -81,7 +81,7 @@ export class HttpThreads implements ProduceSink {
     this.#shared.setBytesInFlight(0, bytes);
   }
 
-  /** Adds what the HTTP threads have counted of a route. */
+  /** Adds the HTTP threads' counters of a route to those of the main thread. */
   countsOf(own: RouteCounts): RouteCounts {
     const others = this.#threads.flatMap(
       ({ number }) => this.#shared.countsOf(number, own.method, own.route) ?? [],

@@ -1,4 +1,4 @@
-// The entry of an HTTP thread. `http-threads.ts` starts it, and no file imports it.
+// The entry point of an HTTP thread. `http-threads.ts` starts it, and no file imports it.
 
 import { assertNever } from "../../lib/assert.ts";
 import { FatalError } from "../../lib/fatal.ts";

@@ -1,5 +1,5 @@
-// Answers whole requests of an HTTP thread on the thread of the log, with the same app and the same routes that answer them when
-// there are no HTTP threads.
+// Runs on the main thread and answers the requests that an HTTP thread forwards. It uses the same app and the same routes as a
+// node without HTTP threads.
 
 import type { QueueWriter } from "../../lib/shared-queue.ts";
 import { isChunked } from "../replies.ts";
@@ -8,7 +8,7 @@ import type { HttpServices } from "../services.ts";
 import { isStreamed } from "../streamed-reply.ts";
 import { BODY, TO_HTTP } from "./frames.ts";
 
-/** What answers requests on the thread of the log. */
+/** The main thread's handlers for the requests that HTTP threads forward. */
 export interface ThreadBackend {
   readonly services: HttpServices;
   readonly answer: (request: Request) => Response | Promise<Response>;
@@ -19,13 +19,13 @@ export interface ThreadBackend {
 /** A request that has no complete reply yet. */
 interface Open {
   readonly client: AbortController;
-  /** The rest of a reply whose beginning was sent. */
+  /** Reads the remaining chunks of a streamed reply. */
   rest: ReadableStreamDefaultReader<Uint8Array> | undefined;
 }
 
 const NO_BYTES = new Uint8Array(0);
 
-/** The requests of one HTTP thread. */
+/** Answers the requests that one HTTP thread forwards to the main thread. */
 export class IncomingRequests {
   readonly #backend: ThreadBackend;
   readonly #out: QueueWriter;
@@ -33,16 +33,14 @@ export class IncomingRequests {
   readonly #open = new Map<number, Open>();
   readonly #numbers = new WeakMap<Request, number>();
 
-  /**
-   * @param send Schedules `out.publish()`, so that all frames of a moment are published together.
-   */
+  /** @param send Schedules `out.publish()`, so that frames are published to the other thread in batches. */
   constructor(backend: ThreadBackend, out: QueueWriter, send: () => void) {
     this.#backend = backend;
     this.#out = out;
     this.#send = send;
   }
 
-  /** Answers a request. @param body Belongs to the request from now on. */
+  /** Answers a request. @param body The request takes ownership of these bytes. */
   async take(number: number, head: string, body: Uint8Array): Promise<void> {
     try {
       await this.#take(number, head, body);
@@ -90,7 +88,7 @@ export class IncomingRequests {
     );
   }
 
-  /** The client is ready for more of a reply. */
+  /** Sends the next chunk of a streamed reply, once the client is ready for it. */
   async more(number: number): Promise<void> {
     const rest = this.#open.get(number)?.rest;
     if (rest === undefined) return;
@@ -104,7 +102,7 @@ export class IncomingRequests {
     }
   }
 
-  /** The client has left. */
+  /** Aborts a request whose client has disconnected. */
   gone(number: number): void {
     const open = this.#open.get(number);
     if (open === undefined) return;

@@ -1,6 +1,6 @@
-// Hands whole requests from an HTTP thread to the thread of the log, which has all routes, and returns its replies. A reply of
+// Hands whole requests from an HTTP thread to the main thread, which has all routes, and returns its replies. A reply of
 // any length crosses piece by piece, as fast as the client reads it.
-// The thread of the log has only a limited window of unread requests. Further requests wait here, and are dropped when their
+// The main thread has only a limited window of unread requests. Further requests wait here, and are dropped when their
 // clients leave. Otherwise clients that time out and retry would queue more work than that thread can ever finish.
 
 import type { Config } from "../../config/mod.ts";
@@ -19,22 +19,22 @@ import { BODY, type Head, TO_LOG } from "./frames.ts";
 interface Open {
   readonly request: Request;
   readonly reply: (reply: Response) => void;
-  /** The rest of a reply whose beginning has arrived. */
+  /** Receives the remaining chunks of a streamed reply. */
   rest: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Resolves when the piece that the client waits for has arrived. */
   served: (() => void) | undefined;
 }
 
-/** Bytes of requests that the thread of the log may have unread. A single request may be larger. */
+/** Bytes of requests that the main thread may have unread. A single request may be larger. */
 const WINDOW_BYTES = 128 << 10;
-/** What a request counts in the window besides its own bytes, so that at most 64 small requests are unread. */
+/** Overhead that each request adds to the flow-control window, so that at most 64 small requests are unread. */
 const REQUEST_BYTES = 2 << 10;
 
 const NO_BODY: HeldBody = { bytes: new Uint8Array(0), reserved: 0 };
 /** Replies with these statuses cannot have a body. */
 const NO_CONTENT = [204, 304];
 
-/** What this class needs of its thread. */
+/** The services of an HTTP thread that `OutgoingRequests` uses. */
 export interface RequestServices {
   readonly config: Config;
   readonly admission: Admission;
@@ -43,28 +43,28 @@ export interface RequestServices {
   readonly errors: ErrorReplies;
 }
 
-/** The requests that the thread of the log is answering. */
+/** The requests that the main thread is answering. */
 export class OutgoingRequests {
   readonly #services: RequestServices;
   readonly #out: QueueWriter;
   readonly #send: () => void;
   readonly #open = new Map<number, Open>();
-  /** Requests that wait for space in the window, oldest first. */
+  /** Requests that wait for space in the flow-control window, oldest first. */
   readonly #queued = new Map<number, { readonly head: Uint8Array; readonly body: HeldBody }>();
-  /** Bytes of the window that are in use. */
+  /** Bytes of the flow-control window that are in use. */
   #unreadBytes = 0;
   /** Bytes that were sent since the last `window` frame. */
   #unmarkedBytes = 0;
   #last = 0;
 
-  /** @param send Schedules `out.publish()`, so that all frames of a moment are published together. */
+  /** @param send Schedules `out.publish()`, so that frames are published to the other thread in batches. */
   constructor(services: RequestServices, out: QueueWriter, send: () => void) {
     this.#services = services;
     this.#out = out;
     this.#send = send;
   }
 
-  /** Has a request answered by the thread of the log. */
+  /** Forwards a request to the main thread and returns its reply. */
   pass(request: Request): Promise<Response> {
     const { method, headers } = request;
     if (method === "GET" || method === "HEAD" || request.body === null)
@@ -75,7 +75,7 @@ export class OutgoingRequests {
   async #passWithBody(request: Request): Promise<Response> {
     const { config, admission, alarms, errors } = this.#services;
     const { headers } = request;
-    // Without a valid token, the reply does not depend on the body, and nobody has to keep that.
+    // Without a valid token the reply does not depend on the body, so the request is forwarded without it.
     if (grantOf(this.#services, request) === undefined)
       return afterBody(alarms, request, await this.#ask(request, headers, NO_BODY));
     const held = await readBody(request, admission, alarms, config.bodyBytesMax);
@@ -99,7 +99,7 @@ export class OutgoingRequests {
     return promise;
   }
 
-  /** The thread of the log has read requests that took `bytes` of the window. */
+  /** The main thread has read requests that took `bytes` of the window. */
   freeWindow(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#sendQueued();
@@ -116,7 +116,7 @@ export class OutgoingRequests {
       out.numbers[out.at + 1] = head.length;
       out.bytes.set(head, out.from);
       out.bytes.set(body.bytes, out.from + head.length);
-      // From here on the body counts on the thread of the log.
+      // From here on the main thread accounts for the memory of the body.
       this.#services.admission.release(body.reserved);
       this.#send();
       this.#unreadBytes += length + REQUEST_BYTES;
@@ -132,7 +132,7 @@ export class OutgoingRequests {
     return this.#open.get(number)?.request;
   }
 
-  /** The reply to a request, or its beginning. @param bytes May be overwritten after the call. @param form A `BODY`. */
+  /** Handles a reply, or its first chunk. @param bytes May be overwritten after the call. @param form A value of `BODY`. */
   replied(number: number, status: number, headers: Head, bytes: Uint8Array, form: number): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
@@ -162,7 +162,7 @@ export class OutgoingRequests {
     open.reply(new Response(body, init));
   }
 
-  /** More of a reply. @param bytes May be overwritten after the call. */
+  /** Handles the next chunk of a streamed reply. @param bytes May be overwritten after the call. */
   continued(number: number, bytes: Uint8Array, hasMore: boolean): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
@@ -174,7 +174,7 @@ export class OutgoingRequests {
     open.served?.();
   }
 
-  /** The reply ends in the middle. */
+  /** Aborts a streamed reply that the main thread could not complete. */
   broken(number: number): void {
     const open = this.#open.get(number);
     this.#open.delete(number);

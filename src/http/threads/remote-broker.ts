@@ -1,5 +1,5 @@
-// What write routes need of the broker, on a thread that has none: it hands writes of records and keys to the thread of the log,
-// and knows the ids of topics. The thread of the log decides everything else.
+// The broker's proxy on an HTTP thread: it forwards writes of records and keys to the main thread, and caches topic ids. The main
+// thread decides everything else.
 
 import type { TopicView } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
@@ -11,32 +11,32 @@ import type { ProduceRequest } from "../../model/produce.ts";
 import type { WriteBroker } from "../services.ts";
 import { type SharedNumbers, TO_LOG, writeKeyWrite, writeProduce } from "./frames.ts";
 
-/** A topic, and the state of the topics for which its id is right. */
+/** A cached topic, with the `topicsState` version for which its id is valid. */
 interface KnownTopic {
   readonly view: TopicView;
   readonly state: number;
 }
 
-/** The thread of the log knows how many partitions a topic has, and refuses a number that is too large. */
+/** The main thread knows how many partitions a topic has, and refuses a number that is too large. */
 const PARTITIONS_UNKNOWN = Number.MAX_SAFE_INTEGER;
 
 const TOPIC_CHANGED = refuse("not_ready", "The topic changed while the request arrived");
 
-/** Hands writes to the thread of the log. */
+/** Hands writes to the main thread. */
 export class RemoteBroker implements WriteBroker {
   readonly #out: QueueWriter;
   readonly #send: () => void;
   readonly #shared: SharedNumbers;
   readonly #topics = new Map<string, KnownTopic>();
 
-  /** @param send Schedules `out.publish()`, so that all frames of a moment are published together. */
+  /** @param send Schedules `out.publish()`, so that frames are published to the other thread in batches. */
   constructor(out: QueueWriter, send: () => void, shared: SharedNumbers) {
     this.#out = out;
     this.#send = send;
     this.#shared = shared;
   }
 
-  /** Whether the id of a topic is known and right. */
+  /** Whether the id of a topic is cached and still valid. */
   knows(name: string): boolean {
     return this.#topics.get(name)?.state === this.#shared.topicsState;
   }
@@ -50,7 +50,7 @@ export class RemoteBroker implements WriteBroker {
   }
 
   learn(name: string, id: number, state: number): void {
-    // Topics that are created and deleted for ever do not fill the memory.
+    // Bound the cache, so that creating and deleting topics endlessly cannot fill the memory.
     if (this.#topics.size >= limits.TOPICS_MAX) this.#topics.clear();
     const view = {
       id,
@@ -80,7 +80,7 @@ export class RemoteBroker implements WriteBroker {
     return undefined;
   }
 
-  // A request gets here only when its topic was known at first and is not any more.
+  // Always fails. A request gets here only if its cached topic id became stale while the request was handled.
   createTopic() {
     return Promise.resolve(fail(TOPIC_CHANGED));
   }

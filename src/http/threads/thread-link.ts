@@ -1,4 +1,4 @@
-// The connection of the log's thread to one HTTP thread: submits its writes to the broker, has its other requests
+// The connection of the main thread to one HTTP thread: submits its writes to the broker, has its other requests
 // answered by the app, and sends the outcomes back.
 
 import type { Config } from "../../config/mod.ts";
@@ -15,14 +15,14 @@ import { readKeyWrite, readProduce, type SharedNumbers, TO_HTTP, TO_LOG } from "
 import { IncomingRequests, type ThreadBackend } from "./incoming-requests.ts";
 import type { FromHttpThread, ToHttpThread } from "./thread-messages.ts";
 
-/** Bytes of each queue: some thousand requests. */
+/** Size of each shared-memory queue in bytes: enough for a few thousand requests. */
 const QUEUE_BYTES = 1 << 20;
-/** Frames that are taken at once, so that the log is not kept waiting for more than about a millisecond. */
+/** Maximum number of frames that are taken at once, so that the log is not kept waiting for more than about a millisecond. */
 const FRAMES_PER_PASS = 512;
-/** `synced` of a write whose second outcome follows. */
+/** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
 const SYNCED_LATER = 2;
 
-/** One HTTP thread, as the thread of the log sees it. */
+/** One HTTP thread, as the main thread sees it. */
 export class ThreadLink {
   readonly number: number;
   readonly out: QueueWriter;
@@ -34,7 +34,7 @@ export class ThreadLink {
   readonly #showState: () => void;
   readonly #sendContinue: (address: string, port: number) => void;
   readonly #request = emptyRequest();
-  /** For the traffic of topics: topic and size of each produce request, by its slot. */
+  /** Topic counters and size of each waiting produce request, by slot, for the per-topic traffic metrics. */
   readonly #traffic: (TopicTraffic | undefined)[] = [];
   readonly #bytes: number[] = [];
   #isSending = false;
@@ -101,13 +101,13 @@ export class ThreadLink {
     if (isForced) this.#worker.terminate();
   }
 
-  /** Publishes all frames of this moment together. */
+  /** Schedules the frames written so far to be published to the HTTP thread in one batch. */
   readonly send = (): void => {
     if (this.#isSending) return;
     this.#isSending = true;
     queueMicrotask(() => {
       this.#isSending = false;
-      // A client that has its reply must find the state that it has caused, on every thread.
+      // Update the shared state before the replies: a client must see the effect of its request on every thread.
       this.#showState();
       this.out.publish();
     });

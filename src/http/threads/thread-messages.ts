@@ -1,11 +1,11 @@
-// The messages between an HTTP thread and the thread of the log. They are rare: requests and replies cross in shared memory. The
-// number 0 is the most frequent one, and says that there is something new in that memory.
+// The messages that an HTTP thread and the main thread post to each other. They are rare: requests and replies use shared memory.
+// The most frequent message is the number 0, which signals new frames in that memory.
 
 import type { Config, Token } from "../../config/mod.ts";
 import type { FatalReason } from "../../lib/fatal.ts";
 import type { Listening, Place } from "../listen.ts";
 
-/** What an HTTP thread gets from the thread of the log when it starts. */
+/** What an HTTP thread gets from the main thread when it starts. */
 export interface ThreadStart {
   readonly config: Config;
   /** Number of the HTTP thread, starting at 1. */
@@ -16,7 +16,7 @@ export interface ThreadStart {
   readonly shared: SharedArrayBuffer;
 }
 
-/** What an HTTP thread receives. */
+/** Messages from the main thread to an HTTP thread. */
 export type ToHttpThread =
   | 0
   | { readonly kind: "start"; readonly start: ThreadStart }
@@ -26,7 +26,7 @@ export type ToHttpThread =
   | { readonly kind: "endWrites" }
   | { readonly kind: "stop"; readonly isForced: boolean };
 
-/** Messages from an HTTP thread to the thread of the log. */
+/** Messages from an HTTP thread to the main thread. */
 export type FromHttpThread =
   | 0
   | { readonly kind: "listening"; readonly listening: Listening }

@@ -1,6 +1,6 @@
 // Messages between a node and the processes that run its queries. A message is a JSON value with a body of bytes:
 //   length of the body u32 | length of the JSON text u32 | body | JSON text
-// The node sends a request. The process then asks questions, one at a time, and the last one is its result.
+// The node sends a request. The process then sends messages (`Question`) one at a time; the last has its result.
 
 import { ByteWriter, decodeText, encodeText, viewOf } from "../lib/bytes.ts";
 import { type Json, parseJson, writeJson } from "../lib/json.ts";
@@ -10,19 +10,19 @@ import type { StreamRequest } from "./stream-request.ts";
 
 const LENGTHS_BYTES = 8;
 
-/** What a process asks the node while it runs a request. */
+/** A message from a query process to the node. */
 export type Question =
   /** The process has started, and waits for its first request. */
   | { readonly ask: "start" }
-  /** Where the records of these tables are. */
+  /** Asks the node for the offset ranges to load for these SQL tables. */
   | { readonly ask: "tables"; readonly names: readonly string[] }
   /**
-   * The records of a partition from an offset on. The answer has a chunk of them as its body. The chunk can also have records of
-   * the other partitions from their offsets on, which the node passes while it reads.
+   * Asks for the records of a partition from an offset on. The body of the answer is a chunk of records. The chunk can also have
+   * the next records of other partitions, which the node comes across while it reads.
    */
   | {
       readonly ask: "records";
-      /** Number of the table or source. */
+      /** Index of the SQL table or query source to read. */
       readonly source: number;
       readonly partition: number;
       readonly offset: number;
@@ -30,9 +30,9 @@ export type Question =
       readonly bytes?: number;
       readonly others: readonly (readonly [partition: number, offset: number])[];
     }
-  /** To send the body, a part of the reply, to the client. */
+  /** Asks the node to send the message body, a chunk of the reply, to the client. */
   | ({ readonly ask: "send" } & Coverage)
-  /** Nothing more: the body is the rest of the reply, or the request is refused. */
+  /** The final message of a request: its body is the last chunk of the reply, unless the request is refused. */
   | ({ readonly ask: "end"; readonly refusal?: Refusal; readonly failure?: string } & Coverage);
 
 /** Whether a reply covers all readable records. It is known before the first part of a reply. */
@@ -40,7 +40,7 @@ export interface Coverage {
   readonly covers?: "all" | "page";
 }
 
-/** What the node sends: a request, an answer to a question, or that the process should drop its request. */
+/** A message from the node to a query process: a request to run, an answer to a `Question`, or a cancellation. */
 export type Instruction =
   | { readonly run: SqlRequest | StreamRequest }
   | { readonly answer: unknown }
@@ -49,7 +49,7 @@ export type Instruction =
 /** A received message. */
 export interface Message<Head> {
   readonly head: Head;
-  /** Valid until the next message is received. */
+  /** The body of the message. Valid until the next message is received. */
   readonly body: Uint8Array;
 }
 

@@ -11,18 +11,18 @@ import {
   type Question,
 } from "./messages.ts";
 
-/** The command of the program that starts such a process. It is for the node only. */
+/** The internal subcommand of `ayder` that starts a query process. Only the node uses it. */
 export const QUERY_PROCESS_COMMAND = "run-queries";
 
 /** Makes Bun end the process when its parent process ends, even if it is computing. */
 const ENVIRONMENT = { BUN_FEATURE_FLAG_NO_ORPHANS: "1" };
 
-/** Priority of a process that takes long. The node has 0, and the kernel gives it ten times as much processor time. */
+/** The nice value of a long-running query process. The node, at 0, gets ten times as much CPU time. */
 const LOW_PRIORITY = 10;
 
 const ignore = (): void => undefined;
 
-/** One process. It runs one request at a time. */
+/** One query process. It runs one request at a time. */
 export class QueryProcess {
   readonly #child: Bun.Subprocess<"pipe", "pipe", "ignore">;
   readonly #replies: ReadableStreamDefaultReader<Uint8Array>;
@@ -45,12 +45,12 @@ export class QueryProcess {
         this.hasEnded = true;
       },
     });
-    // The node may stop while it runs.
+    // A running query process must not keep the node from exiting.
     this.#child.unref();
     this.#replies = this.#child.stdout.getReader();
   }
 
-  /** The body of the next instruction. */
+  /** The buffer for the body of the next message to the query process. */
   get body(): MessageWriter<Instruction>["bytes"] {
     return this.#writer.bytes;
   }
@@ -85,7 +85,7 @@ export class QueryProcess {
     return { code: exitCode, signal: signalCode === null ? null : String(signalCode) };
   }
 
-  /** Sends an instruction that has no answer. */
+  /** Sends a message to the query process without waiting for an answer. */
   send(instruction: Instruction): void {
     const { stdin } = this.#child;
     try {
@@ -101,7 +101,7 @@ export class QueryProcess {
     return (await this.#next()) !== undefined;
   }
 
-  /** Sends an instruction and waits for the next question. Undefined: the process has ended. */
+  /** Sends a message to the query process and waits for its next message. Undefined: the process has ended. */
   async ask(instruction: Instruction): Promise<Message<Question> | undefined> {
     this.send(instruction);
     return await this.#next();

@@ -19,9 +19,9 @@ export type WantedRecords = Asked<"records">;
 
 /** What the node does for a running query. */
 export interface QueryHost {
-  /** Finds the records of tables. */
+  /** Finds the offset ranges to load for the tables of an SQL statement. */
   tables(names: readonly string[]): Promise<Result<readonly TableSource[], Refusal>>;
-  /** Writes records into the answer. */
+  /** Writes the requested records into the node's answer to the query process. */
   records(
     wanted: WantedRecords,
     into: ByteWriter,
@@ -33,16 +33,16 @@ export interface QueryHost {
 /** A query to run. */
 export interface Query {
   readonly request: Extract<Instruction, { readonly run: unknown }>["run"];
-  /** More of the request, as JSON text. */
+  /** The query or join and its decoding options (`StreamDetails`), as JSON text. */
   readonly details?: string;
   readonly host: QueryHost;
-  /** Milliseconds that it may take, including the wait for a process. */
+  /** Milliseconds that the query may take, including the wait for a process. */
   readonly timeMsMax: number;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
 
-/** The rest of the reply of a finished query. */
+/** The last chunk of the reply of a finished query. */
 export interface Ending extends Coverage {
   readonly piece: Uint8Array;
 }
@@ -60,7 +60,7 @@ interface Run {
   startMs: number;
 }
 
-/** All processes of a node. */
+/** The pool of a node's query processes. */
 export class QueryProcesses {
   readonly #program: readonly string[];
   readonly #logger: Logger;
@@ -75,9 +75,9 @@ export class QueryProcesses {
   readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   #watch: ReturnType<typeof setInterval> | undefined;
   #isStopped = false;
-  /** Queries since the start. */
+  /** Number of queries since the start. */
   #queries = 0;
-  /** Queries that ended early, by reason. */
+  /** Number of queries that ended early, by reason. */
   readonly #interrupted: Record<Interruption, number> = {
     time_ms: 0,
     memory_bytes: 0,
@@ -100,7 +100,7 @@ export class QueryProcesses {
     this.#memoryBytesMax = options.memoryBytesMax;
   }
 
-  /** What happened since the start, for metrics. */
+  /** Counters of queries and query processes, for metrics. */
   get counts() {
     return { processes: this.#size, queries: this.#queries, interrupted: this.#interrupted };
   }
@@ -138,7 +138,7 @@ export class QueryProcesses {
       }
       return fail(this.#refusalOf(run.interruption ?? "crash", timeMsMax));
     } catch (error) {
-      // The process still waits for an answer.
+      // Kill the query process, which would otherwise keep waiting for the node's answer.
       run.process?.kill();
       throw error;
     } finally {
@@ -162,7 +162,7 @@ export class QueryProcesses {
   }
 
   /**
-   * Answers the questions of a process until it has finished. Undefined: the process has ended.
+   * Answers the messages of a query process until it has finished. Undefined: the process has ended.
    * @param onResult Called when the process has a complete result, and begins to send it.
    */
   async #converse(
@@ -170,7 +170,7 @@ export class QueryProcesses {
     { request, details, host }: Query,
     onResult: () => void,
   ): Promise<Result<Ending, Refusal> | undefined> {
-    // Other replies are sent while the process computes them.
+    // Only the JSON reply of a query or join is complete before it is sent. SQL and NDJSON replies are streamed.
     let isResultAhead = request.kind !== "sql" && !request.isLines;
     if (details !== undefined) process.body.raw(encodeText(details));
     let instruction: Instruction = { run: request };
@@ -200,11 +200,11 @@ export class QueryProcesses {
     }
   }
 
-  /** Finds out why a process ended that the node has not killed. */
+  /** Finds out why a query process ended although the node did not kill it. */
   async #explainEnd(run: Run, process: QueryProcess): Promise<void> {
     if (run.interruption !== undefined) return;
     const ending = await process.ending();
-    // The kernel kills a process like this when the machine runs out of memory.
+    // The kernel's out-of-memory killer sends SIGKILL.
     run.interruption = ending.signal === "SIGKILL" ? "memory_bytes" : "crash";
     this.#logger.warn("query_process_ended", ending);
   }
@@ -245,7 +245,7 @@ export class QueryProcesses {
   }
 
   /**
-   * Starts a process if a query needs one and there may be another one. It belongs to no query until it has started: on a busy
+   * Starts a process if a query needs one and the limit allows it. It belongs to no query until it has started: on a busy
    * machine that may take longer than the first query can wait.
    */
   #startProcess(): void {
@@ -297,7 +297,7 @@ export class QueryProcesses {
     this.#watch ??= setInterval(() => this.#look(), limits.QUERY_LOOK_MS);
   }
 
-  /** Takes the process of a finished query. A slow or large one ends. */
+  /** Returns the process of a finished query to the pool. Kills it if its priority was lowered or it uses much memory. */
   #releaseProcess(run: Run): void {
     const { process } = run;
     if (process === undefined) return;
@@ -319,7 +319,7 @@ export class QueryProcesses {
     run.wake();
   }
 
-  /** Slows down the processes that take long, and kills those that take too much memory. */
+  /** Lowers the priority of long-running query processes, and kills those that exceed the memory limit. */
   #look(): void {
     const slowMs = performance.now() - limits.QUERY_QUICK_MS;
     for (const run of this.#running) {

@@ -1,4 +1,4 @@
-// Records on their way from the node to a process: slices of the log, each of one partition.
+// Encodes the records that the node sends to a query process: slices of the log, each of one partition.
 
 import { type ByteWriter, viewOf } from "../lib/bytes.ts";
 import type { RecordSlice } from "../model/record.ts";

@@ -2,7 +2,7 @@
 
 import type { Decoders } from "../streams/mod.ts";
 
-/** The forms of a reply. */
+/** The output formats of a query result. */
 export type ReplyForm = "json" | "lines" | "csv";
 
 /** A statement to run. */
@@ -11,18 +11,18 @@ export interface SqlRequest {
   readonly sql: string;
   readonly params: readonly (string | number | bigint | boolean | null)[];
   readonly form: ReplyForm;
-  /** Most bytes of memory that the tables may take. */
+  /** Maximum bytes of memory that the tables may take. */
   readonly tableBytesMax: number;
 }
 
-/** A part of a partition: from an offset up to another one, which does not belong to it. */
+/** An offset range of a partition: `from` is inclusive, `to` is exclusive. */
 export interface PartitionRange {
   readonly partition: number;
   readonly from: number;
   readonly to: number;
 }
 
-/** The records of a table. */
+/** Describes which records are loaded into an SQL table. */
 export interface TableSource {
   readonly ranges: readonly PartitionRange[];
   /** The table has no records before this time. */

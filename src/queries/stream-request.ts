@@ -3,7 +3,7 @@
 import type { compileJoin, compileQuery } from "../streams/mod.ts";
 import type { Decoding, PartitionRange } from "./sql-request.ts";
 
-/** Where the records of a query or of one side of a join are. */
+/** Describes which records a query, or one side of a join, reads. */
 export interface StreamSource {
   readonly topic: string;
   readonly group?: string;
@@ -12,7 +12,7 @@ export interface StreamSource {
   readonly ranges: readonly PartitionRange[];
   /** Whether the ranges begin at the first readable record of every partition. */
   readonly isFromStart: boolean;
-  /** Most records to read, if the request says so. */
+  /** Maximum number of records to read, if the request sets a limit. */
   readonly recordsMax?: number;
 }
 

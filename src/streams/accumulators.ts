@@ -102,7 +102,7 @@ export class Extreme implements Accumulator {
   #number: Numeric | undefined;
   #value: Value = null;
   #hasNumbers = false;
-  /** Texts without a number. */
+  /** Number of string values that are not numeric. */
   #words = 0;
   #others = 0;
 
@@ -222,7 +222,7 @@ export class Distinct implements Accumulator {
 /** Memory of a number in a sorted collection. */
 const SORTED_BYTES = 16;
 
-/** The smallest of the values that is not less than `percent` of them: a value that a record has, and exact. */
+/** An exact nearest-rank percentile: the smallest value that is at least as large as `percent` percent of all values. */
 export class Percentile implements Accumulator {
   readonly #percent: number;
   #numbers = new SortedNumbers();

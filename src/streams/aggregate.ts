@@ -120,7 +120,7 @@ const GROUP_BYTES = 400;
 const CELL_BYTES = 200;
 const ACCUMULATOR_BYTES = 200;
 
-/** Cells that are processed before the generator yields: some ten microseconds. */
+/** Number of cells that are processed before the generator yields: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
 /** One row of the result. */
@@ -135,9 +135,9 @@ export class Aggregates {
   #cells = 0;
   #bytes = 0;
   #newestMs = Number.NEGATIVE_INFINITY;
-  /** Records that were left out of a window because it was closed. */
+  /** Number of records that were left out of a window because it was closed. */
   late = 0;
-  /** Records without a time. */
+  /** Number of records without a time. */
   withoutTime = 0;
   /** Values that an aggregate function cannot use, such as texts for a sum. Known once all rows were returned. */
   notMeasured = 0;

@@ -21,25 +21,25 @@ export function numberInText(text: string): Numeric | undefined {
   return text.length <= NUMBER_CHARS_MAX && NUMBER.test(text) ? exactNumber(text) : undefined;
 }
 
-/** Whether a value is a number, and not a text with one. */
+/** Whether a value is a number, and not a numeric string. */
 export const isNumber = (value: Value): value is Numeric =>
   typeof value === "number" ||
   typeof value === "bigint" ||
   (typeof value === "object" && value instanceof Decimal);
 
-/** The number of a value that is a number or a text with a number; undefined otherwise. */
+/** Converts a number or a numeric string to a number; undefined for any other value. */
 export function numberOf(value: Value): Numeric | undefined {
   if (typeof value === "string") return numberInText(value);
   return isNumber(value) ? value : undefined;
 }
 
-/** Milliseconds since 1970 that are probably a time: from 1970-04-26 to the year 5138. */
+/** The range of numbers that are treated as Unix times in milliseconds: from 1970-04-26 to the year 5138. */
 const TIME_FROM = 1e10;
 const TIME_TO = 1e14;
 
 /**
- * Converts a text once, for comparisons with many values. The result returns the number that the text stands for beside a
- * value: the number in the text, or the milliseconds of its time if the value can be a time, too.
+ * Parses a string once, for comparisons with many values. The returned function gives the number to compare a value with: the
+ * number in the string or, if the string is a date and the value may be a Unix time, the date in milliseconds.
  */
 export function numberBeside(text: string): (other: Value) => Numeric | undefined {
   const number = numberInText(text);

@@ -34,7 +34,7 @@ export class ExactSum {
     );
   }
 
-  /** Adds a double that stands for a decimal with few digits. @returns whether it does. */
+  /** Adds a double that stands for a decimal with few digits. @returns false for any other double. */
   #addShort(value: number): boolean {
     if (Number.isSafeInteger(value)) {
       this.#addAt(0, value);

@@ -121,7 +121,7 @@ interface Member {
   next: Member | undefined;
 }
 
-/** One row. */
+/** One row of the result of a join. */
 export interface JoinRow {
   readonly [field: string]: Value;
   readonly key: string;
@@ -138,9 +138,9 @@ class Side {
   readonly plan: SidePlan;
   readonly members: Member[] = [];
   newestMs = Number.NEGATIVE_INFINITY;
-  /** Records that passed the filter. */
+  /** Number of records that passed the filter. */
   matched = 0;
-  /** Records that lack one of the keys. */
+  /** Number of records that lack one of the keys. */
   withoutKey = 0;
   withoutTime = 0;
   late = 0;
@@ -160,7 +160,7 @@ export class JoinRun {
   #bytes = 0;
   #pairs = 0;
   rows = 0;
-  /** Rows that were not returned because of `max_rows`. */
+  /** Number of rows that were not returned because of `max_rows`. */
   rowsLeftOut = 0;
   outerLeft = 0;
   outerRight = 0;
@@ -178,7 +178,7 @@ export class JoinRun {
     this.#rowsMax = Math.min(this.#rowsMax, this.rows);
   }
 
-  /** What the client should know about the times of the records. */
+  /** Warnings for the client about the timestamps of the records. */
   get warnings(): readonly string[] {
     const { left, right } = this.#plan;
     return [left, right].flatMap(({ times }) => times.warning ?? []);
@@ -287,7 +287,7 @@ export class JoinRun {
     } = this.#plan.spec;
     const distanceMs = right.timeMs - left.timeMs;
     if (distanceMs > sizeMs || distanceMs < (isLeftFirst ? 0 : -sizeMs)) return false;
-    // Any order works in which a pair is ahead of the same pair with its sides exchanged.
+    // `once` keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
     const order = left.offset - right.offset || left.partition - right.partition;
     if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
     if (dedupe === "one_to_one" && right.isMatched) return false;
@@ -307,7 +307,7 @@ export class JoinRun {
   }
 }
 
-/** Pairs that are compared before the generator yields: some ten microseconds. */
+/** Number of pairs that are compared before the generator yields: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
 /** A hash text for the keys of a record: keys that are equal always have the same one. */

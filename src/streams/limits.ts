@@ -4,11 +4,11 @@ import { type Refusal, refuse } from "../model/errors.ts";
 
 /** The limits of one request. */
 export interface StreamLimits {
-  /** Groups of an aggregation, counted per time window. */
+  /** Maximum number of groups of an aggregation, counted per time window. */
   readonly groupsMax: number;
   /** Approximate bytes of state. */
   readonly stateBytesMax: number;
-  /** Pairs of records that a join may compare. */
+  /** Maximum number of pairs of records that a join may compare. */
   readonly pairsMax: number;
 }
 

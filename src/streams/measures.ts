@@ -44,7 +44,7 @@ export interface MeasureSpec {
 /** A compiled aggregate: its name in the reply, and a function that creates accumulators. */
 export interface Measure {
   readonly name: string;
-  /** Which records it covers; undefined: all. */
+  /** Selects the records that the aggregate includes; undefined: all records. */
   readonly wants: Predicate | undefined;
   readonly read: Read | undefined;
   readonly make: () => Accumulator;

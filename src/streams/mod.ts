@@ -1,8 +1,7 @@
-// Queries and joins over records: decode, filter, window, group, aggregate, project. The caller passes the records one by
-// one.
-// This module is pure: it uses no clock, no random numbers, no I/O and no waiting. It never returns a wrong number: records
-// that cannot be decoded, have no time or are not numeric are counted instead. Its state is limited in memory. `http` calls
-// it.
+// Queries and joins over records: decode, filter, window, group, aggregate, project. The caller passes the records one by one.
+// This module is pure: it uses no clock, no random numbers, no I/O and no waiting. It never returns a wrong number: records that
+// cannot be decoded, have no time or are not numeric are counted instead. Its state is limited in memory. `queries` and `http`
+// call it.
 
 export { GROUP_FIELDS_MAX } from "./aggregate.ts";
 export type { Fields, Value } from "./compare.ts";

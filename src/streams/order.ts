@@ -16,10 +16,10 @@ export interface OrderField {
   readonly desc?: boolean | undefined;
 }
 
-/** The values that decide about the place of an item. */
+/** The sort key of an item: the values of its `order_by` fields. */
 export type Rank = readonly (Value | undefined)[];
 
-/** A compiled order. */
+/** A compiled `order_by` clause. */
 export interface Order<From = StreamRecord> {
   rankOf(from: From): Rank;
   compare(a: Rank, b: Rank): number;

@@ -7,7 +7,7 @@ import { compare, equals, isNumber, markOf, numberBeside, type Value } from "./c
 import { type CompilePath, compilePath, invalid } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 
-/** Operators. */
+/** The operators of filter conditions. */
 export const OPERATORS = [
   "eq",
   "ne",

@@ -86,7 +86,7 @@ export interface QueryOutput {
   aggregate(row: AggregateRow): void;
 }
 
-/** A row that waits until all records were read. */
+/** A row that is buffered for sorting until all records were read. */
 interface RankedRow {
   readonly row: Fields;
   readonly rank: Rank;
@@ -94,7 +94,7 @@ interface RankedRow {
   readonly bytes: number;
 }
 
-/** Items of one record with `unnest`, which are processed without a pause: some milliseconds. */
+/** Maximum number of items of one record with `unnest`, which are processed without a pause: some milliseconds. */
 const ITEMS_MAX = 10_000;
 
 /** Approximate memory of a ranked row besides its fields. */
@@ -109,7 +109,7 @@ export class QueryRun {
   readonly #ranked: Top<RankedRow> | undefined;
   #rankedBytes = 0;
   #rowsMax: number;
-  /** Records that passed the filter. With `unnest`, each item counts as one. */
+  /** Number of records that passed the filter. With `unnest`, each item counts as one. */
   matched = 0;
   rows = 0;
   /** Matching records beyond `emit_rows`, when the query continues for its aggregates or its order. */
@@ -174,7 +174,7 @@ export class QueryRun {
     }
   }
 
-  /** What the client should know about the times of the records. */
+  /** Warnings for the client about the timestamps of the records. */
   get warnings(): readonly string[] {
     const warning = this.#plan.aggregation?.window?.times.warning;
     return warning === undefined ? [] : [warning];

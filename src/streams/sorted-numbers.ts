@@ -4,10 +4,10 @@
 import type { Numeric } from "../lib/decimal.ts";
 import { compareNumbers } from "./compare.ts";
 
-/** A list with more numbers is split. */
+/** Maximum length of one sorted sublist; a longer one is split. */
 const LIST_ITEMS_MAX = 1024;
 
-/** A sorted collection of numbers, in which a number can be several times. */
+/** A sorted collection of numbers, which may contain duplicates. */
 export class SortedNumbers {
   readonly #lists: Numeric[][] = [];
   size = 0;

@@ -50,7 +50,7 @@ function inMs(number: Numeric, unit: TimeUnit): number {
 export interface TimeSpec {
   readonly field: string | undefined;
   readonly unit: TimeUnit | undefined;
-  /** The parameters with the field and the unit. */
+  /** Names of the request parameters that set the time field and its unit, for messages to the client. */
   readonly fieldParameter: string;
   readonly unitParameter: string;
 }
@@ -59,7 +59,7 @@ export interface TimeSpec {
 export class Times {
   readonly #spec: TimeSpec;
   readonly #read: Read | undefined;
-  /** Numbers that look like another unit than milliseconds, and that unit. */
+  /** How many timestamps seem not to be in milliseconds, and their likely unit. */
   #odd = 0;
   #likely: TimeUnit = "s";
 
@@ -87,7 +87,7 @@ export class Times {
     return ms;
   }
 
-  /** Says so when times are probably in another unit than the request assumes. */
+  /** Warns when timestamps are probably in another unit than the request assumes. */
   get warning(): string | undefined {
     const { field, unitParameter } = this.#spec;
     if (this.#odd === 0) return undefined;
@@ -117,7 +117,7 @@ const SECONDS_TO = 1e10;
 const MICROS_FROM = 1e14;
 const NANOS_FROM = 1e17;
 
-/** The unit that a number of recent events probably has, if it is not milliseconds. */
+/** Guesses the unit of a recent Unix timestamp; undefined if it seems to be in milliseconds. */
 function likelyUnit(number: number): TimeUnit | undefined {
   if (number >= SECONDS_TO && number < MICROS_FROM) return undefined;
   if (number < SECONDS_TO) return number >= SECONDS_FROM ? "s" : undefined;

@@ -1,9 +1,9 @@
-// Keeps the first items of an order, whatever the order of their arrival. It is a heap with the last of them on top.
+// Top-k selection: keeps the items that sort first, in a heap whose root is the kept item that sorts last.
 
-/** Items that are moved before the generator yields: some ten microseconds. */
+/** Number of items that are moved before the generator yields: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
-/** The first `max` items of an order. */
+/** Keeps the `max` items that sort first. */
 export class Top<Item> {
   readonly #max: number;
   readonly #compare: (a: Item, b: Item) => number;
@@ -46,7 +46,7 @@ export class Top<Item> {
     for (let item = items.pop(); item !== undefined; item = items.pop()) yield item;
   }
 
-  /** Moves the item at a position up while it is later than the one above. */
+  /** Sifts the item at a position up the heap while it sorts after its parent. */
   #rise(position: number): void {
     const heap = this.#heap;
     const item = heap[position] as Item;
@@ -61,7 +61,7 @@ export class Top<Item> {
     heap[at] = item;
   }
 
-  /** Moves the item on top down while a later one is below. */
+  /** Sifts the root down the heap while one of its children sorts after it. */
   #sink(): void {
     const heap = this.#heap;
     const item = heap[0] as Item;

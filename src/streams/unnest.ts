@@ -23,7 +23,7 @@ function* itemsOf(value: Fields, path: string, read: Read): Generator<Fields> {
   for (const item of items) yield replaced(value, steps, item);
 }
 
-/** The read function of a field of the value ignores these parts of a record. */
+/** Placeholder metadata of a record. A path into the record's value never reads it. */
 const NOWHERE = { key: null, headers: {}, partition: 0, offset: 0, timeMs: 0 };
 
 /** Copies the objects on the way to a field, and replaces the field. */

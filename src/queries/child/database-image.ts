@@ -17,7 +17,7 @@ const LOCAL_BYTES_MIN = Math.floor(((PAGE_BYTES - 12) * 32) / 255) - 23;
 const OVERFLOW_BYTES = PAGE_BYTES - 4;
 /** Pages for which there is memory at first, besides those that the caller expects. */
 const PAGES_MIN = 16;
-/** Children of one interior page. More would fit. */
+/** Maximum number of children of one interior page. More would fit. */
 const CHILDREN_MAX = 1000;
 
 /** Types of columns, as they are stored with every row. Blobs and texts add twice their length. */
@@ -42,10 +42,10 @@ interface Child {
   readonly lastRow: number;
 }
 
-/** Tables of records, one after the other. */
+/** Builds an SQLite database file in memory, one table of records at a time. */
 export class DatabaseImage {
   #bytes: Uint8Array;
-  /** The first page has the names of the tables. */
+  /** Number of pages in use. The first page holds the schema table. */
   #pages = 1;
   readonly #tables: { readonly name: string; readonly root: number }[] = [];
   #leaves: Child[] = [];
@@ -87,7 +87,7 @@ export class DatabaseImage {
     const keyType = keyStart < 0 ? TYPE.null : TYPE.blob + 2 * (keyEnd - keyStart);
     const valueType = TYPE.blob + 2 * valueBytes;
     const headersType = headers === undefined ? TYPE.null : TYPE.text + 2 * headers.length;
-    // The sizes of the types are below 128 bytes, so the size of all of them takes one byte.
+    // The row header, which lists the column types, is shorter than 128 bytes, so its length takes one byte.
     const typeBytes = 4 + varintSize(keyType) + varintSize(valueType) + varintSize(headersType);
     const rowBytes =
       typeBytes +
@@ -129,7 +129,7 @@ export class DatabaseImage {
     this.#tables.push({ name, root: this.#rootOf(this.#leaves) });
   }
 
-  /** The whole database. */
+  /** Completes the database and returns the bytes of its file. */
   finish(): Uint8Array {
     this.#start = 0;
     this.#rows = 0;
@@ -140,7 +140,7 @@ export class DatabaseImage {
     const view = viewOf(this.#bytes);
     this.#bytes.set(encodeText("SQLite format 3\0"));
     view.setUint16(16, PAGE_BYTES);
-    // Versions of the format, no reserved bytes, and three constants.
+    // SQLite header: file format versions, no reserved bytes per page, and the three fixed payload fractions.
     this.#bytes.set([1, 1, 0, 64, 32, 32], 18);
     // The number of pages is valid if the two change counters, at 24 and 92, are equal.
     view.setUint32(24, 1);
@@ -230,7 +230,7 @@ export class DatabaseImage {
     this.#bytes.set(row.subarray(0, localBytes), at);
     at += localBytes;
     for (let from = localBytes; from < row.length; from += OVERFLOW_BYTES) {
-      // Each page begins with the number of the next one.
+      // Each overflow page begins with the number of the next one.
       const page = this.#newPage();
       putInteger(this.#bytes, at, 4, page / PAGE_BYTES + 1);
       this.#bytes.set(row.subarray(from, from + OVERFLOW_BYTES), page + 4);

@@ -1,4 +1,4 @@
-// The connection of a process to its node: standard input and output. Reads and writes block, because the process has
+// The connection of a query process to its node: standard input and output. Reads and writes block, because the process has
 // nothing else to do meanwhile.
 
 import { readSync, writeSync } from "node:fs";
@@ -16,12 +16,12 @@ const STDOUT = 1;
 /** Ends a request because the node does not need its result. */
 export class Dropped extends Error {}
 
-/** Receives requests, and asks the node questions. */
+/** The query process's end of the connection: receives requests from the node, and calls the node for data. */
 export class NodeChannel {
   readonly #reader = new MessageReader<Instruction>();
   readonly #writer = new MessageWriter<Question>();
 
-  /** The body of the next question. */
+  /** The buffer for the body of the next message to the node. */
   get body(): MessageWriter<Question>["bytes"] {
     return this.#writer.bytes;
   }
@@ -38,7 +38,7 @@ export class NodeChannel {
     }
   }
 
-  /** Sends the last question of a request that failed, without the body that was written so far. */
+  /** Sends the final message of a failed request to the node, and discards the body written so far. */
   fail(question: Question): void {
     this.#writer.discard();
     this.send(question);
@@ -49,7 +49,7 @@ export class NodeChannel {
     for (let at = 0; at < message.length; ) at += writeSync(STDOUT, message, at);
   }
 
-  /** Asks a question and returns the answer. Throws `Dropped` when the node has none. */
+  /** Sends a message to the node and returns its answer. Throws `Dropped` when the node cancels the request. */
   ask(question: Question): { readonly answer: unknown; readonly body: Uint8Array } {
     this.send(question);
     const { head, body } = this.receive();

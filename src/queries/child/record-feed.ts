@@ -14,7 +14,7 @@ import type { NodeChannel } from "./node-channel.ts";
 const NOTHING = new Uint8Array(0);
 const NO_HEADERS: Fields = {};
 
-/** The records of one partition. It is itself the record at its cursor, as queries see it. */
+/** A cursor over the records of one partition. The same object represents the current record to queries. */
 export class PartitionFeed implements StreamRecord {
   readonly partition: number;
   readonly cursor = new RecordCursor();
@@ -26,7 +26,7 @@ export class PartitionFeed implements StreamRecord {
   /** Whether the cursor is at a record that was not consumed. */
   hasRecord = false;
   /**
-   * Whether only offset and time of that record are known, because it is too large to be kept while records of other
+   * Whether only offset and time of the current record are known, because it is too large to be kept while records of other
    * partitions come first. `load` reads it again.
    */
   isParked = false;
@@ -124,7 +124,7 @@ export class PartitionFeed implements StreamRecord {
     this.#mustKeep = this.#isAlone;
   }
 
-  /** Makes the next `step` read a parked record again, and keep it. */
+  /** Makes the next `step` fetch and keep the current record, whose bytes were dropped to save memory. */
   load(): void {
     this.isParked = false;
     this.hasRecord = false;
@@ -139,7 +139,7 @@ export class PartitionFeed implements StreamRecord {
     return hasRoom && next < this.#endOffset ? next : undefined;
   }
 
-  /** Takes records that the read of another partition has passed. */
+  /** Buffers records of this partition that the node came across while it read another partition. */
   take(slice: RecordSlice): void {
     const size = slice.end - slice.start;
     const next = this.wantedOffset;
@@ -177,7 +177,7 @@ export class PartitionFeed implements StreamRecord {
     if (!isKept) this.#park();
   }
 
-  /** Finds the next record in bytes that are not kept, and forgets the bytes. */
+  /** Notes the offset and time of the next record, then drops the bytes of the read to save memory. */
   #park(): void {
     this.isParked = this.step() === "record";
     this.#slices = [];
@@ -256,7 +256,7 @@ export class RecordFeed {
     return undefined;
   }
 
-  /** Reads more records of a partition, and of others whose records the node passes meanwhile. */
+  /** Reads more records of a partition, plus the records of other partitions that the node comes across. */
   #fill(part: PartitionFeed): void {
     const others = this.parts.flatMap((other): readonly [number, number][] => {
       const offset = other === part ? undefined : other.wantedOffset;

@@ -3,7 +3,7 @@
 import type { Result } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 
-/** The request is refused. */
+/** Thrown to end a query with an error reply to the client. */
 export class Refused extends Error {
   readonly refusal: Refusal;
 
@@ -13,7 +13,7 @@ export class Refused extends Error {
   }
 }
 
-/** The value of an outcome. Throws `Refused` if there is none. */
+/** Unwraps a successful result. Throws `Refused` for a failure. */
 export function accepted<T>(outcome: Result<T, Refusal>): T {
   if (outcome.ok) return outcome.value;
   throw new Refused(outcome.error);

@@ -1,13 +1,13 @@
-// Sends the text of a reply to the node: in parts as long as more follows, and the rest with the last question of a request.
+// Sends the text of a reply to the node in chunks. The last chunk goes with the final message of the request.
 
 import { encodeText } from "../../lib/bytes.ts";
 import type { Coverage } from "../messages.ts";
 import type { NodeChannel } from "./node-channel.ts";
 
-/** Characters from which on a part is sent. */
+/** Number of buffered characters at which a chunk of the reply is sent. */
 const PART_CHARS = 65_536;
 
-/** One reply. */
+/** Buffers the text of one reply and sends it to the node in chunks. */
 export class ReplyWriter {
   readonly #node: NodeChannel;
   readonly #coverage: Coverage;
@@ -25,7 +25,7 @@ export class ReplyWriter {
     this.#node.ask({ ask: "send", ...this.#coverage });
   }
 
-  /** Puts the rest of the text into the body of the next question. */
+  /** Writes the remaining text into the body of the next message to the node. */
   end(): Coverage {
     this.#node.body.raw(encodeText(this.#text));
     this.#text = "";

@@ -39,7 +39,7 @@ export function distinctNames(names: readonly string[]): readonly string[] {
   });
 }
 
-/** Creates the writer for a form. @param names The names of the columns, each only once. */
+/** Creates the writer for an output format. @param names The names of the columns, each only once. */
 export function rowWriter(form: ReplyForm, names: readonly string[]): RowWriter {
   const columns = JSON.stringify(names);
   if (form === "csv") {

@@ -17,7 +17,7 @@ interface Inputs {
   readonly right: StreamInput;
 }
 
-/** Runs a join. The rest of the reply is in the body of the question that the caller sends next. */
+/** Runs a join. The last chunk of the reply stays in `node.body`, for the caller to send. */
 export async function runJoin(
   node: NodeChannel,
   { isLines, sources: [left, right] }: StreamRequest,
@@ -74,7 +74,7 @@ function writePairs(join: JoinRun, output: StreamOutput): void {
   }
 }
 
-/** The fields after the rows. */
+/** The JSON fields that follow the rows in the reply to a join. */
 function tailOf({ left, right }: Inputs, join: JoinRun, isOnce: boolean): string {
   const next: Value = { left: left.nextOffset, right: right.nextOffset };
   const side = (

@@ -19,7 +19,7 @@ export const STREAM_LIMITS = {
   pairsMax: limits.STREAM_PAIRS_MAX,
 };
 
-/** Runs a query. The rest of the reply is in the body of the question that the caller sends next. */
+/** Runs a query. The last chunk of the reply stays in `node.body`, for the caller to send. */
 export async function runQuery(
   node: NodeChannel,
   { isLines, sources: [source] }: StreamRequest,
@@ -58,7 +58,7 @@ function scan(input: StreamInput, query: QueryRun, output: StreamOutput): void {
   }
 }
 
-/** The fields after rows and aggregates. */
+/** The JSON fields that follow the rows and aggregates in the reply to a query. */
 function tailOf(input: StreamInput, query: QueryRun): string {
   const { topic, group } = input.source;
   const { consumed } = input.feed;

@@ -17,7 +17,7 @@ interface Loaded {
   readonly tables: Readonly<Record<string, TableStats>>;
 }
 
-/** Runs a statement. The last rows are in the body of the question that the caller sends next. */
+/** Runs an SQL statement. The last rows stay in `node.body`, for the caller to send. */
 export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Coverage> {
   const startMs = performance.now();
   const { image, covers, tables } = await load(node, request);
@@ -29,7 +29,7 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   checkParameters(database, sql, params.length);
   const names = distinctNames(attempt(() => statement.columns()).map(({ name }) => name));
   const writer = rowWriter(request.form, names);
-  // SQLite would store a number of JavaScript as a floating-point number.
+  // SQLite would store a JavaScript number as a floating-point number.
   const values = params.map((value) =>
     typeof value === "boolean" || Number.isSafeInteger(value) ? BigInt(value as number) : value,
   ) as (Cell & (string | null))[];

@@ -1,5 +1,5 @@
 // The main loop of a process that runs queries for a node. It knows neither tokens nor the data directory, and gets records
-// only as answers to its questions.
+// only by asking the node.
 
 import { writeFileSync } from "node:fs";
 import type { Coverage } from "../messages.ts";
@@ -18,7 +18,7 @@ export async function serveQueries(): Promise<never> {
   node.send({ ask: "start" });
   for (;;) {
     const { head, body } = node.receive();
-    // The node may have dropped a request that had just ended.
+    // Ignore a late cancellation of a request that has already ended.
     if (!("run" in head)) continue;
     try {
       node.send({ ask: "end", ...(await run(node, head.run, body)) });
@@ -49,6 +49,6 @@ function offerToBeKilled(): void {
   try {
     writeFileSync("/proc/self/oom_score_adj", "1000");
   } catch {
-    // Not every system has this file. The limit of the node holds nevertheless.
+    // Not every system has `oom_score_adj`. The node still enforces its own memory limit.
   }
 }

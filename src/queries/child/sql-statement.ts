@@ -5,9 +5,9 @@ import { type Refusal, refuse } from "../../model/errors.ts";
 import { tableSql } from "./database-image.ts";
 import { Refused } from "./refused.ts";
 
-/** Tables of one statement: their names must fit into the first page of the database. */
+/** Maximum number of tables of one statement: their names must fit into the first page of the database. */
 const TABLES_MAX = 16;
-/** Bytes of one value, so that a short statement cannot create a huge one. Larger than any record. */
+/** Maximum bytes of one value, so that a short statement cannot create a huge one. Larger than any record. */
 const VALUE_BYTES_MAX = 100_000_000;
 
 const { SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE } = constants;
@@ -66,10 +66,10 @@ export function openDatabase(image?: Uint8Array): DatabaseSync {
   });
   if (image !== undefined) {
     database.deserialize(image);
-    // SQLite has made a copy.
+    // SQLite has copied the database image, so free the original.
     if (image.buffer instanceof ArrayBuffer) image.buffer.transfer(0);
   }
-  // Otherwise SQLite writes large intermediate results to files.
+  // Keep temporary data in memory: by default SQLite writes large intermediate results to files.
   database.exec("pragma temp_store = memory");
   allowOnlyReads(database);
   return database;
@@ -89,7 +89,7 @@ export function prepare(database: DatabaseSync, sql: string): StatementSync {
   return statement;
 }
 
-/** The names of the tables that a statement reads, as it writes them. */
+/** The names of the tables that a statement reads, spelled as in the statement. */
 export function tablesOf(sql: string): readonly string[] {
   const names: string[] = [];
   using database = openDatabase();

@@ -11,11 +11,11 @@ import { type PartitionFeed, RecordFeed } from "./record-feed.ts";
 
 const JSON_DECODING = { type: "json" } as const;
 
-/** The details in the body of a request. */
+/** Parses the query or join and its decoding options from the body of the node's message. */
 export const detailsIn = <Spec>(body: Uint8Array): StreamDetails<Spec> =>
   parseExactJson(decodeText(body)) as unknown as StreamDetails<Spec>;
 
-/** One source while it is read. */
+/** Reads and decodes the records of a query, or of one side of a join. */
 export class StreamInput {
   readonly source: StreamSource;
   readonly feed: RecordFeed;
@@ -72,7 +72,7 @@ export class StreamInput {
     return this.partition === "*" && positions.length > 0 ? positions : (positions[0] ?? 0);
   }
 
-  /** Says so when a result covers only some records because the request does not say how many to read. */
+  /** Warns when a result covers only some records because the request does not say how many to read. */
   get warnings(): readonly string[] {
     if (this.source.recordsMax !== undefined || this.feed.isAtEnd) return [];
     const { consumed } = this.feed;

@@ -5,7 +5,7 @@ import { limitExceeded } from "../../streams/mod.ts";
 import { Refused } from "./refused.ts";
 import type { ReplyWriter } from "./reply-writer.ts";
 
-/** Characters of aggregates in one JSON object; lines have no such limit. */
+/** Maximum number of characters of aggregates in one JSON object; lines have no such limit. */
 const AGGREGATE_CHARS_MAX = 4 * limits.STREAM_REPLY_BYTES_MAX;
 
 /** Receives the parts of a reply as JSON text. */
@@ -40,7 +40,7 @@ export class LineOutput implements StreamOutput {
   }
 }
 
-/** Collects rows and aggregates, because the reply has two lists. An error then still has a status of its own. */
+/** Buffers rows and aggregates for the two lists of a JSON reply. Nothing is sent early, so errors get an HTTP status. */
 export class ObjectOutput implements StreamOutput {
   readonly #reply: ReplyWriter;
   readonly #rows: string[] = [];

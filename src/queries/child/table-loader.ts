@@ -31,14 +31,14 @@ export class TableLoader {
   #sinceMs = 0;
   #records = 0;
 
-  /** @param bytesMax Most bytes that all tables together may take. */
+  /** @param bytesMax Maximum bytes that all tables together may take. */
   constructor(node: NodeChannel, image: DatabaseImage, bytesMax: number) {
     this.#node = node;
     this.#image = image;
     this.#bytesMax = bytesMax;
   }
 
-  /** Loads a table. @param number Its place in the answer of the node. */
+  /** Loads a table. @param number The table's index in the node's list of tables. */
   async load(number: number, name: string, source: TableSource): Promise<TableStats> {
     const { ranges, sinceMs, decode } = source;
     this.#decoder = decode && (await RecordDecoder.open(decode, name, `tables.${name}.decode`));

@@ -16,7 +16,7 @@ export interface Inflate {
 
 const MAGIC = [79, 98, 106, 1];
 const SYNC_BYTES = 16;
-/** Bytes of all decompressed blocks of one record, so that a small record cannot use a lot of memory. */
+/** Maximum bytes of all decompressed blocks of one record, so that a small record cannot use a lot of memory. */
 export const FILE_BYTES_MAX = 16_777_216;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });

@@ -5,7 +5,7 @@
 import { jsonErrorAt, parseJson } from "../../lib/json.ts";
 import type { Value } from "../compare.ts";
 
-/** Types without parts. */
+/** Avro's primitive types. */
 export type Primitive =
   "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string";
 
@@ -23,7 +23,7 @@ export type Logical =
         | "duration";
     };
 
-/** A type. All references to a record, an enum or a fixed share one object, so types can be recursive. */
+/** An Avro type. All references to a record, an enum or a fixed share one object, so types can be recursive. */
 export type AvroType =
   | { readonly kind: Primitive; readonly logical?: Logical | undefined }
   | { readonly kind: "array"; readonly items: AvroType }
@@ -39,7 +39,7 @@ export interface AvroUnion {
   readonly branches: readonly AvroType[];
 }
 
-/** A fixed number of bytes. */
+/** Avro's `fixed` type: a fixed number of bytes. */
 export interface AvroFixed {
   readonly kind: "fixed";
   readonly name: string;
@@ -48,7 +48,7 @@ export interface AvroFixed {
   readonly logical: Logical | undefined;
 }
 
-/** One of several symbols. */
+/** Avro's `enum` type: one of several symbols. */
 export interface AvroEnum {
   readonly kind: "enum";
   readonly name: string;
@@ -66,7 +66,7 @@ export interface AvroRecord {
   readonly fields: AvroField[];
 }
 
-/** One field. */
+/** A field of an Avro record. */
 export interface AvroField {
   readonly name: string;
   readonly aliases: readonly string[];

@@ -20,12 +20,12 @@ export type AvroEncoding = "binary" | "json" | "single_object" | "ocf" | "conflu
 
 /** The parameters of an Avro decoder. */
 export interface AvroSpec {
-  /** The reader's schema. Undefined: that of the writer, which only `ocf` and `confluent` tell. */
+  /** The reader's schema. Undefined: the writer's schema, which only `ocf` and `confluent` records identify. */
   readonly readerText: string | undefined;
   /** The writer's schema. Undefined: the reader's schema. */
   readonly writerText: string | undefined;
   readonly encoding: AvroEncoding;
-  /** For `confluent`: the writers' schemas by number. */
+  /** For `confluent`: the writers' schemas by schema registry id. */
   readonly schemas: ReadonlyMap<number, string>;
   readonly applyDefaults: boolean;
   readonly inflate: Inflate;

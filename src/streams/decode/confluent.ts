@@ -14,7 +14,7 @@ export function unframe(bytes: Uint8Array): { readonly number: number; readonly 
   return { number, tap: new Tap(bytes, HEAD_BYTES) };
 }
 
-/** The schema with a number. @throws DecodeError when the request does not contain it. */
+/** Looks up a schema by its registry id. @throws DecodeError when the request does not contain it. */
 export function schemaOf<Schema>(schemas: ReadonlyMap<number, Schema>, number: number): Schema {
   const schema = schemas.get(number);
   if (schema === undefined)

@@ -6,9 +6,9 @@ import type { Value } from "../compare.ts";
 export const floatValue = (value: number): Value =>
   Number.isFinite(value) ? value : String(value);
 
-/** Any decimal with this many digits keeps them as a float; any float needs at most three more. */
+/** A 32-bit float preserves any decimal of this many digits; printing a float exactly needs at most three more. */
 const FLOAT_DIGITS = 6;
-/** Integers up to here are exact as floats. */
+/** Integers up to this value are exact as 32-bit floats. */
 const FLOAT_INTEGER_MAX = 2 ** 24;
 
 /** A 32-bit float as the shortest decimal that stands for it: 1.1, and not 1.100000023841858. */
@@ -22,7 +22,7 @@ export function shortFloat(value: number): Value {
   }
 }
 
-/** The double for such a text. */
+/** Parses the text `NaN`, `Infinity` or `-Infinity`; undefined for any other value. */
 export function floatOfWord(word: Value): number | undefined {
   if (word === "NaN") return Number.NaN;
   if (word === "Infinity" || word === "INF") return Number.POSITIVE_INFINITY;

@@ -16,7 +16,7 @@ export interface DecodeSpec {
   readonly encoding?: AvroEncoding | undefined;
   readonly schema_text?: string | undefined;
   readonly schema?: unknown;
-  /** For `confluent`: the schemas by number, as text or as JSON. */
+  /** For `confluent`: the schemas by registry id, as text or as JSON. */
   readonly schemas?: Readonly<Record<string, unknown>> | undefined;
   readonly writer_schema_text?: string | undefined;
   readonly writer_schema?: unknown;

@@ -74,7 +74,7 @@ export const makeFramedProtoDecoder = (
 
 const BINARY = { readUnknownFields: false };
 
-/** Reads the position of a message: its index in the file, then in the message around it. No index stands for the first one. */
+/** Reads Confluent's message indexes: the path to a possibly nested message type. An empty path means the first type. */
 function messageAt(messages: readonly DescMessage[], tap: Tap): DescMessage {
   let among = messages;
   let found = messages[0];

@@ -58,7 +58,7 @@ export const storedIn = (path: string, descriptor: number, name = THE_BACKUP): S
     attempt(`read ${path}`, () => readSync(descriptor, into, 0, into.length, position)),
 });
 
-/** Whether a file is the backup with that mark. An unreadable file is not. */
+/** Whether a file is the backup with this creation time and checksum. False for an unreadable file. */
 function isBackup(path: string, { createdMs, checksum, bytes }: BackupMark): boolean {
   // A backup file is always larger than its content. Smaller files need not be opened, and opening a pipe would block.
   const facts = statSync(path, { throwIfNoEntry: false });

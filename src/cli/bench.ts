@@ -21,7 +21,7 @@ import { barOf, tableOf, type Voice } from "./terminal.ts";
 
 const TOPIC = "ayder.bench";
 const RETENTION_BYTES = 64 << 20;
-/** Records that are written before a test that reads. */
+/** Number of records that are written to prepare a read benchmark. */
 const FILL_RECORDS = 100_000;
 const FILL_BATCH_RECORDS = 1000;
 const FILL_TURN_MS = 500;
@@ -96,7 +96,7 @@ function workOf({ mode, token, bytes, batch }: Settings, from: number): Work {
   return mode === "tail" ? tailWork(target, "raw", from) : produceWork(target, bytes);
 }
 
-/** Far less than the topic retains, so that retention does not delete the records during the test. */
+/** Records for a read benchmark: far fewer than the topic retains, so that retention deletes none during the test. */
 const recordsToRead = ({ bytes }: Settings): number =>
   Math.min(FILL_RECORDS, Math.floor(RETENTION_BYTES / 2 / bytes));
 

@@ -22,7 +22,7 @@ const BACKDATED_MS = 3_600_000;
 /** X.520 limits a common name to 64 characters. A longer node id appears only in the DNS names. */
 const COMMON_NAME_CHARS_MAX = 64;
 
-/** The parsed options. */
+/** The parsed options of `ayder certs`. */
 interface Wanted {
   readonly directory: string;
   readonly nodes: readonly string[];
@@ -207,7 +207,7 @@ function validity(days: number): { readonly notBefore: Date; readonly notAfter: 
   return { notBefore: new Date(now - BACKDATED_MS), notAfter: new Date(now + days * DAY_MS) };
 }
 
-/** 127 random bits: a positive number, unique for practical purposes. */
+/** A certificate serial number of 127 random bits: positive, and unique for practical purposes. */
 function serialNumber(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;

@@ -7,10 +7,10 @@ import { COMMAND_LIST, type CommandName, SHELLS } from "./table.ts";
 /** A shell that completion is written for. */
 export type Shell = (typeof SHELLS)[number];
 
-/** Whether a text is the name of such a shell. */
+/** Whether a completion script exists for the shell with this name. */
 export const isShell = (name: string): name is Shell => SHELLS.some((shell) => shell === name);
 
-/** The script for a shell. */
+/** Generates the completion script for a shell. */
 export function completionOf(shell: Shell): string {
   if (shell === "bash") return bashScript();
   return shell === "zsh" ? zshScript() : fishScript();

@@ -1,4 +1,4 @@
-// What a node prints for people once it serves: where it is, and a first request.
+// The startup message of a node: its address, and an example request.
 
 import { resolve } from "node:path";
 import type { Config } from "../config/mod.ts";

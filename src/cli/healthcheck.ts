@@ -8,7 +8,7 @@ import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
 const ACT = "find a node that is ready";
-/** Shorter than the few seconds that container runtimes give a health check. */
+/** Timeout of the request to `/ready`: shorter than the few seconds that container runtimes give a health check. */
 const TIMEOUT_MS = 3000;
 
 /** Requests `/ready`. Returns the exit status; throws when the node is not ready or not reachable. */

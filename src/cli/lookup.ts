@@ -8,7 +8,7 @@ import { COMMANDS, type CommandName } from "./table.ts";
 /** Whether a text names a command. */
 export const isCommand = (name: string): name is CommandName => Object.hasOwn(COMMANDS, name);
 
-/** These start or kill nodes, so nobody must come to them by a typing error. */
+/** Commands that are never suggested for a typo, because they start or kill nodes. */
 const NEVER_SUGGESTED: readonly string[] = ["serve", "prove", "sandbox"];
 
 /** The message for an unknown command. Suggests a known one only if it is very similar. */

@@ -20,7 +20,7 @@ export interface Question {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Followers redirect to the leader, and the leader may change during the request. */
+/** Maximum number of redirects to follow: followers redirect to the leader, which may change during the request. */
 const REDIRECTS_MAX = 3;
 
 /** Reads the `--ca` file. Throws `FileError` or `FatalError` when it has no certificate. */
@@ -63,7 +63,7 @@ export async function ask(url: URL, question: Question, redirects = 0): Promise<
   throw unavailable(url, act, said, PASSING.includes(reply.status));
 }
 
-/** Statuses of a cluster without a leader, for example during an election. */
+/** Retryable HTTP statuses of a cluster without a leader, for example during an election. */
 const PASSING = [503, 504];
 
 /** A node did not answer, or refused a request. */

@@ -13,7 +13,7 @@ export interface Option {
   readonly isRequired?: true;
   /** The accepted values. */
   readonly choices?: readonly string[];
-  /** Makes the value a whole number between these two. */
+  /** Restricts the option's value to a whole number from a minimum to a maximum. */
   readonly range?: readonly [number, number];
   readonly completes?: Completes;
 }
@@ -27,14 +27,14 @@ export interface Argument {
   readonly summary: string;
   readonly isOptional?: true;
   readonly choices?: readonly string[];
-  /** Stands for all words from here on. Those that begin with a dash must come after `--`. */
+  /** The argument takes all remaining words. Words that begin with a dash must come after `--`. */
   readonly isList?: true;
   /** The value is the address of a node. */
   readonly isUrl?: true;
   readonly completes?: Completes;
 }
 
-/** A command. */
+/** The definition of a command: its help text, arguments and options. */
 export interface CommandFacts {
   /** What the command does, in one sentence. */
   readonly summary: string;

@@ -9,7 +9,7 @@ const PAUSE_MS = 250;
 /** The parameters that all requests share. */
 export type Asking = Omit<Question, "body" | "headers">;
 
-/** A client for requests that do nothing the second time. */
+/** A client that retries during elections. Use it only for idempotent requests. */
 export class PatientClient {
   readonly #anyNode: URL;
   /** URL of the node that answered the last request. Redirects were followed, so this node is the leader. */

@@ -14,7 +14,7 @@ import type { Given } from "./parse.ts";
 import { type Asking, PatientClient } from "./patient-client.ts";
 import type { Voice } from "./terminal.ts";
 
-/** Bytes of keys and values in one transaction. A larger record is sent in a request of its own, without base64. */
+/** Maximum bytes of keys and values in one transaction. A larger record is sent in a request of its own, without base64. */
 const BATCH_BYTES = 256 << 10;
 const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
@@ -95,11 +95,11 @@ interface Run {
 
 /** One partition of the target topic during the restore. */
 class TargetPartition {
-  /** Records that the partition had before this run. */
+  /** Number of records that the partition had before this run. */
   readonly found: number;
-  /** Records of the backup processed so far. The next one gets this offset. */
+  /** Number of the backup's records processed so far, which is also the offset that the next record gets. */
   taken = 0;
-  /** The offsets that these records had in the backup. */
+  /** The offsets that the processed records had in the backup. */
   readonly #runs: Run[] = [];
 
   constructor(found: number) {
@@ -146,7 +146,7 @@ class Target {
     this.#act = asking.act;
   }
 
-  /** Records that an earlier run stored. */
+  /** Number of records that an earlier run of the restore has stored. */
   get found(): number {
     return this.#partitions.reduce((sum, { found }) => sum + found, 0);
   }

@@ -173,7 +173,7 @@ function help({ values, words: [about] }: Given<"help">, voice: Voice): number {
   return EXIT_CODES.ok;
 }
 
-/** The pages that are generated, with their content for programs. */
+/** The documentation pages that are generated from code, each as text and as data for `--json`. */
 const GENERATED: Readonly<
   Record<string, { readonly text: () => string; readonly facts: () => object }>
 > = {

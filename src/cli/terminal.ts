@@ -48,7 +48,7 @@ export function emit(content: string | Uint8Array): void {
       const { code } = error as { readonly code?: string };
       if (code === "EPIPE") process.exit(EXIT_CODES.ok);
       if (code !== "EAGAIN") throw error;
-      // The reader is slow, and does not let this process wait for it.
+      // Standard output is non-blocking and its reader is slow: wait, then retry.
       Bun.sleepSync(1);
     }
   }

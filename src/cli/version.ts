@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type ConfigInput, loadConfig } from "../config/mod.ts";
 import { probeDisk } from "../io/mod.ts";
 
-/** The facts of this build. */
+/** Identifies this build of the program. */
 export interface Build {
   readonly version: string;
   readonly commit: string;
@@ -50,7 +50,7 @@ function scratchDirectory(): string | undefined {
   }
 }
 
-/** Formats the same facts as text. */
+/** Formats the result of `describeBuild` as text. */
 export function buildLines(facts: Awaited<ReturnType<typeof describeBuild>>): readonly string[] {
   const usable = facts.io_uring;
   return [

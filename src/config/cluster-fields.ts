@@ -11,7 +11,7 @@ import {
   type WriteConcern,
 } from "./topology.ts";
 
-/** An optional node id. */
+/** A setting with an optional node id. */
 export const nodeId = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.trim(), v.regex(NODE_ID)), description, { range: NODE_ID_RANGE });
 
@@ -47,7 +47,7 @@ export const writeConcern = (description: string): Field<WriteConcern | undefine
     { range: "a whole number from 1 to the number of nodes, majority or all" },
   );
 
-/** A text that is never shown. */
+/** A setting with a secret, whose value is never shown. */
 export const secret = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.nonEmpty()), description, { range: "text", isSecret: true });
 

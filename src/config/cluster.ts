@@ -16,7 +16,7 @@ export interface ClusterConfig {
   readonly nodes: readonly ClusterNode[];
   /** Whether this node forms the cluster. */
   readonly isBootstrap: boolean;
-  /** 1: the leader alone; a number from 2 up to a majority: a majority. */
+  /** How many nodes must have a write before the reply. 1: the leader alone; 2 up to a majority: a majority. */
   readonly writeConcern: WriteConcern;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
@@ -49,7 +49,7 @@ const USUAL_NODES = [1, 3, 5, 7];
 /** Heartbeats per election timeout: the smallest allowed ratio, and the ratio when no election timeout is set. */
 const HEARTBEATS_PER_ELECTION_MIN = 4;
 const HEARTBEATS_PER_ELECTION = 6;
-/** The default election timeout is never shorter, so that a busy disk or processor is not taken for a dead leader. */
+/** Lower bound of the default election timeout, so that a busy disk or processor is not taken for a dead leader. */
 const ELECTION_TIMEOUT_MS_MIN = 300;
 
 /** Builds the cluster's part of the configuration. Undefined when clustering is off, or when `found` has a problem. */

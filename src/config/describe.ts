@@ -13,7 +13,7 @@ For an unknown \`RF_\` variable it logs a warning with the most similar known na
 \`bun run docs\` generates this page from the schema.
 `;
 
-/** The facts of one setting, as the reference shows them. */
+/** The metadata of one setting, as the reference shows them. */
 export interface SettingFacts {
   readonly variable: string;
   readonly description: string;
@@ -43,7 +43,7 @@ export function describeConfig(): string {
 
 /** A flag that sets a variable, for help and shell completion. */
 export interface SettingFlag {
-  /** The name without its dashes. */
+  /** The name of the flag without its leading dashes. */
   readonly name: string;
   readonly summary: string;
   readonly fallback: string | undefined;

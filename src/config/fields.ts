@@ -4,7 +4,7 @@ import * as v from "valibot";
 import type { LogLevel } from "../lib/logger.ts";
 import { parseTokens, type Token } from "./tokens.ts";
 
-/** The facts of a field besides its description. */
+/** The metadata of a setting, besides its description. */
 export interface FieldFacts {
   /** The accepted values, in words: shown with every problem and in the reference. */
   readonly range: string;
@@ -12,7 +12,7 @@ export interface FieldFacts {
   readonly flag?: string;
   /** The value is never shown, not even when it is invalid. */
   readonly isSecret?: boolean;
-  /** The text has several parts, and a problem names the invalid part. */
+  /** The setting's value has several parts, and the error message names the invalid part. */
   readonly isExplained?: boolean;
 }
 
@@ -71,7 +71,7 @@ export const countOrAuto = (maximum: number, description: string): Field<number 
     "auto",
   );
 
-/** `1` or `0`, also `true` and `false`. */
+/** A boolean setting: `1` or `0`, also `true` and `false`. */
 export const onOff = (fallback: boolean, description: string): Field<boolean> =>
   field(
     v.pipe(
@@ -86,7 +86,7 @@ export const onOff = (fallback: boolean, description: string): Field<boolean> =>
     fallback ? "1" : "0",
   );
 
-/** One of several words, with a default. */
+/** A setting that is one of several words, with a default. */
 export const oneOf = <const Word extends string>(
   fallback: Word,
   words: readonly Word[],
@@ -100,18 +100,18 @@ export const oneOf = <const Word extends string>(
     fallback,
   );
 
-/** One of several words, without a default. */
+/** A setting that is one of several words, without a default. */
 export const optionalWord = <const Word extends string>(
   words: readonly Word[],
   description: string,
 ): Field<Word | undefined> =>
   field(v.pipe(v.string(), v.trim(), v.picklist(words)), description, { range: words.join(", ") });
 
-/** Text that is not empty. */
+/** A setting with a non-empty string. */
 export const text = (fallback: string, description: string, flag?: string): Field<string> =>
   field(v.pipe(v.string(), v.nonEmpty()), description, withFlag("text, not empty", flag), fallback);
 
-/** An optional path. */
+/** A setting with an optional file path. */
 export const optionalPath = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.nonEmpty()), description, { range: "a path to a readable file" });
 

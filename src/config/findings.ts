@@ -5,7 +5,7 @@ export interface ConfigProblem {
   readonly variable: string;
   /** The value as given, but never a secret. */
   readonly value: string;
-  /** What the value may be. */
+  /** The accepted values of the setting, in words. */
   readonly range: string;
 }
 

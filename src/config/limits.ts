@@ -4,31 +4,31 @@
 
 import { assert } from "../lib/assert.ts";
 
-/** Characters of a topic name or group name: short enough for a file name and a metric label. */
+/** Maximum length of a topic or group name in characters: short enough for a file name and a metric label. */
 export const NAME_CHARS_MAX = 120;
-/** Partitions of one topic: each partition counts its own offsets, and a topic listing shows all partitions. */
+/** Maximum number of partitions of one topic: each partition counts its own offsets, and a topic listing shows all partitions. */
 export const TOPIC_PARTITIONS_MAX = 256;
-/** Partitions of a topic that is created without a partition count: enough parallel consumers for one machine. */
+/** Number of partitions of a topic that is created without a partition count: enough parallel consumers for one machine. */
 export const TOPIC_PARTITIONS_DEFAULT = 8;
-/** Topics of a node: the node keeps metadata of every topic in memory. */
+/** Maximum number of topics of a node: the node keeps metadata of every topic in memory. */
 export const TOPICS_MAX = 10_000;
-/** Partitions of all topics together: each takes a few hundred bytes of memory. */
+/** Maximum number of partitions of all topics together: each takes a few hundred bytes of memory. */
 export const PARTITIONS_MAX = 100_000;
-/** Consumer groups, counted once per partition that they read: each takes up to 200 bytes of memory. */
+/** Maximum number of consumer groups, counted once per partition that they read: each takes up to 200 bytes of memory. */
 export const GROUPS_MAX = 1_000_000;
-/** Bytes of a record key: keys select a partition and are copied often. Content belongs in the value. */
+/** Maximum bytes of a record key: keys select a partition and are copied often. Content belongs in the value. */
 export const KEY_BYTES_MAX = 65_536;
-/** Bytes of an idempotency key: the node keeps up to a million of them in memory. */
+/** Maximum bytes of an idempotency key: the node keeps up to a million of them in memory. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 256;
-/** Bytes of the headers that are stored with a record: the server accepts 16 KiB of headers per request. */
+/** Maximum bytes of the headers that are stored with a record: the server accepts 16 KiB of headers per request. */
 export const RECORD_HEADERS_BYTES_MAX = 16_384;
-/** Records of one NDJSON request: they become one atomic log entry with one fsync. */
+/** Maximum number of records of one NDJSON request: they become one atomic log entry with one fsync. */
 export const NDJSON_RECORDS_MAX = 100_000;
-/** Records of one consume reply. */
+/** Maximum number of records of one consume reply. */
 export const CONSUME_RECORDS_MAX = 1000;
-/** Records of one consume reply when the request sets no limit. */
+/** Number of records of one consume reply when the request sets no limit. */
 export const CONSUME_RECORDS_DEFAULT = 100;
-/** Bytes of values in one consume reply: without this limit, 1000 records of 1 MiB would be 1.3 GiB of base64. */
+/** Maximum bytes of values in one consume reply: without this limit, 1000 records of 1 MiB would be 1.3 GiB of base64. */
 export const CONSUME_BYTES_MAX = 16_777_216;
 /** Bytes of values in one consume reply when the request sets no limit. */
 export const CONSUME_BYTES_DEFAULT = 4_194_304;
@@ -44,39 +44,39 @@ export const WRITE_TIMEOUT_MS_MAX = 120_000;
 /** Milliseconds in which a request body must arrive: a half-sent body keeps its memory reserved. */
 export const BODY_DEADLINE_MS = 30_000;
 /**
- * Bytes of an unread body with which a request is refused at once: an HTTP/2 client may send this many before the server
- * must open its flow-control window.
+ * Largest body in bytes that the server need not drain before it refuses a request: an HTTP/2 client may send this much before
+ * the server must open its flow-control window.
  */
 export const UNREAD_BODY_BYTES_MAX = 65_535;
-/** Milliseconds for which the server reads and discards a larger body before it refuses the request. */
+/** Milliseconds for which the server reads and discards a large request body before it refuses the request. */
 export const READ_ON_MS = 10_000;
-/** Milliseconds without new body bytes after which the server sends the refusal in any case. */
+/** Milliseconds without new bytes after which the server stops draining a refused request's body and replies. */
 export const READ_ON_IDLE_MS = 500;
-/** Key namespaces that have keys: a token can be restricted to some namespaces. */
+/** Maximum number of key namespaces that have keys: a token can be restricted to some namespaces. */
 export const NAMESPACES_MAX = 10_000;
 /** Bytes of memory that each key takes at least: its hash-table slot and its position in the sort order. */
 export const KEY_BYTES_MIN = 64;
-/** Keys in one listing when the request sets no limit. */
+/** Number of keys in one listing when the request sets no limit. */
 export const KEY_LIST_DEFAULT = 100;
-/** Keys in one listing. */
+/** Maximum number of keys in one listing. */
 export const KEY_LIST_MAX = 1000;
-/** Writes that wait to be committed, over all connections: one HTTP/2 connection can carry many of them. */
+/** Maximum number of writes that wait to be committed, over all connections: one HTTP/2 connection can carry many of them. */
 export const WAITERS_MAX = 100_000;
-/** Long polls and tails that may wait for records at the same time. */
+/** Maximum number of long polls and tails that may wait for records at the same time. */
 export const TAIL_READERS_MAX = 10_000;
 /** Milliseconds between two keep-alives of server-sent events: proxies close silent streams after 30 s or more. */
 export const TAIL_KEEP_ALIVE_MS = 15_000;
 /** Milliseconds between two keep-alives of an NDJSON or raw tail: HTTP libraries often have read timeouts of 5 or 10 s. */
 export const LINES_KEEP_ALIVE_MS = 4000;
-/** Partitions with which each event of a topic's tail has an id: it states the offsets of all of them, some 8 bytes each. */
+/** Up to this many partitions, every event of a topic's tail has an id. The id lists all offsets, about 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail is sent: large enough for throughput, small enough per reader. */
 export const TAIL_PIECE_BYTES = 131_072;
 /** Milliseconds that all readers together may use in one pass of the event loop. */
 export const READ_PASS_MS = 1;
-/** Milliseconds between two such passes while writes are in flight. */
+/** Milliseconds for which readers pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
-/** Chunks for readers that are read from disk at the same time. */
+/** Maximum number of chunks for readers that are read from disk at the same time. */
 export const READS_ON_DISK_MAX = 4;
 /**
  * Bytes of values that are read in one step while a page of records is built, and the chunk size in which a large page is
@@ -103,35 +103,35 @@ export const SMALL_REPLY_BYTES = 65_536;
 export const BACKUP_STALL_MS = 60_000;
 /** Milliseconds between two chunks of a backup, so that other requests get the thread: 256 KiB each, at most 85 MB/s. */
 export const BACKUP_PAUSE_MS = 3;
-/** Records that one read of a tail requests. */
+/** Maximum number of records that one read of a tail requests. */
 export const TAIL_RECORDS_MAX = 8192;
-/** Records that one query, or one side of a join, may scan. */
+/** Maximum number of records that one query, or one side of a join, may scan. */
 export const STREAM_RECORDS_MAX = 100_000;
 /** Records that one query, or one side of a join, may scan when the request sets no limit. */
 export const STREAM_RECORDS_DEFAULT = 200;
-/** Records that a query with `"limit":"all"` may scan. */
+/** Maximum number of records that a query with `"limit":"all"` may scan. */
 export const STREAM_ALL_RECORDS_MAX = 10_000_000;
-/** Rows of one JSON reply. */
+/** Maximum number of rows of one JSON reply. */
 export const STREAM_ROWS_MAX = 5000;
-/** Rows of one NDJSON reply, which is streamed while the query runs. */
+/** Maximum number of rows of one NDJSON reply, which is streamed while the query runs. */
 export const STREAM_LINES_MAX = 10_000_000;
-/** Rows of a join when the request sets no limit. */
+/** Number of rows of a join when the request sets no limit. */
 export const JOIN_ROWS_DEFAULT = 200;
 /** Milliseconds by which the timestamps of two joined records may differ when the request sets no window. */
 export const JOIN_WINDOW_MS_DEFAULT = 60_000;
-/** Bytes of rows in one JSON reply: without this limit, 5000 records of 1 MiB would be 5 GiB. */
+/** Maximum bytes of rows in one JSON reply: without this limit, 5000 records of 1 MiB would be 5 GiB. */
 export const STREAM_REPLY_BYTES_MAX = 16_777_216;
-/** Groups (`group by`) of one query, counted per time window. */
+/** Maximum number of groups (`group by`) of one query, counted per time window. */
 export const STREAM_GROUPS_MAX = 100_000;
 /** Approximate bytes of state that one query or join may keep in memory. */
 export const STREAM_STATE_BYTES_MAX = 268_435_456;
-/** Pairs of records with equal keys that one join may compare. */
+/** Maximum number of pairs of records with equal keys that one join may compare. */
 export const STREAM_PAIRS_MAX = 10_000_000;
 /** Milliseconds that one query or join may run. */
 export const STREAM_TIME_MS_MAX = 120_000;
 /** Milliseconds that one query or join may run when the request sets no limit. */
 export const STREAM_TIME_MS_DEFAULT = 30_000;
-/** Queries and joins that may run at the same time: each may use the full state memory. */
+/** Maximum number of queries and joins that may run at the same time: each may use the full state memory. */
 export const STREAM_REQUESTS_MAX = 8;
 /** Bytes of values that a query reads at once from one partition: some hundred records. */
 export const STREAM_READ_BYTES = 65_536;
@@ -141,56 +141,56 @@ export const STREAM_SOURCE_BYTES = 1_048_576;
 export const STREAM_STALL_MS = 60_000;
 /** Records of each table that an SQL statement reads when the request does not say how many. */
 export const SQL_RECORDS_DEFAULT = 1_000_000;
-/** Records of each table that an SQL statement may read. */
+/** Maximum number of records of each table that an SQL statement may read. */
 export const SQL_RECORDS_MAX = 10_000_000;
-/** Values for the parameters of an SQL statement. */
+/** Maximum number of values for the parameters of an SQL statement. */
 export const SQL_PARAMETERS_MAX = 1000;
 /**
- * Bytes of the body of a query, a join or an SQL statement. The node parses it between other requests, and a megabyte of small
- * values takes some 20 ms.
+ * Maximum bytes of the body of a query, a join or an SQL statement. The node parses it between other requests, and a megabyte of
+ * small values takes some 20 ms.
  */
 export const QUERY_BODY_BYTES_MAX = 1_048_576;
-/** Characters of an SQL statement. */
+/** Maximum number of characters of an SQL statement. */
 export const SQL_CHARS_MAX = 1_000_000;
 /** Bytes of values that the process of a query gets at once: larger pieces do not fit into the buffer of a socket. */
 export const QUERY_CHUNK_BYTES = 131_072;
-/** Bytes of a chunk from which on it gets no records of other partitions that the node passes. */
+/** Size in bytes at which a chunk for a query process stops taking records of partitions other than the requested one. */
 export const QUERY_PASSED_BYTES = 524_288;
-/** Milliseconds between two looks at the memory of these processes. */
+/** Milliseconds between two checks of the memory usage of query processes. */
 export const QUERY_LOOK_MS = 100;
-/** Milliseconds after which such a process gets less processor time than the node. */
+/** Milliseconds of running a query after which a query process gets a lower CPU priority than the node. */
 export const QUERY_QUICK_MS = 400;
-/** Milliseconds after which a process without a query ends. */
+/** Milliseconds after which an idle query process is stopped. */
 export const QUERY_IDLE_MS = 30_000;
-/** Processes without a query that are kept for the next one. */
+/** Maximum number of idle query processes that are kept for reuse. */
 export const QUERY_IDLE_MAX = 2;
-/** Bytes of memory that such a process may hold. */
+/** Maximum memory in bytes of an idle query process that is kept for reuse. */
 export const QUERY_IDLE_BYTES_MAX = 134_217_728;
-/** Topics of one listing. */
+/** Maximum number of topics of one listing. */
 export const TOPIC_LIST_MAX = 1000;
 /**
  * Characters after which a topic listing ends: a topic of 256 partitions takes 20,000, and another 20,000 for each of its
  * groups.
  */
 export const TOPIC_LIST_CHARS_MAX = 4_194_304;
-/** Committed group offsets that are shown with a topic; a separate listing has all of them. */
+/** Maximum number of committed group offsets that are shown with a topic; a separate listing has all of them. */
 export const TOPIC_GROUPS_SHOWN_MAX = 1000;
-/** Groups in one page of the list over all topics when the request sets no limit. */
+/** Number of groups in one page of the list over all topics when the request sets no limit. */
 export const GROUPS_SHOWN_DEFAULT = 100;
-/** Committed group offsets in one page of that listing. */
+/** Maximum number of committed offsets in one page of a consumer group listing. */
 export const GROUP_LIST_MAX = 1000;
-/** HTTP threads: the number of a waiting write has three bits for its thread. */
+/** Maximum number of HTTP threads: the id of a waiting write has three bits for its thread. */
 export const HTTP_THREADS_MAX = 7;
-/** Connections to one node: each takes some 2 KiB of memory at rest, and a descriptor. */
+/** Maximum number of connections to one node: each takes some 2 KiB of memory at rest, and a descriptor. */
 export const CONNECTIONS_MAX = 20_000;
-/** Messages of a work queue in one request. */
+/** Maximum number of messages of a work queue in one request. */
 export const LEASED_MESSAGES_MAX = 1000;
-/** Milliseconds for which a worker may have a message: 12 hours. */
+/** Longest lease of a work queue message in milliseconds: 12 hours. */
 export const LEASE_MS_MAX = 43_200_000;
-/** Milliseconds between two attempts with a message: 30 days. */
+/** Longest backoff between two delivery attempts of a work queue message in milliseconds: 30 days. */
 export const QUEUE_PAUSE_MS_MAX = 2_592_000_000;
 export const QUEUE_ATTEMPTS_MAX = 1000;
-/** Dead letters that one request sends back. */
+/** Maximum number of dead letters that one request sends back. */
 export const REDRIVEN_MESSAGES_MAX = 10_000;
 /** Share of the process's file descriptors that connections may take: the log needs some, too. */
 export const CONNECTION_DESCRIPTORS_SHARE = 0.75;
@@ -204,11 +204,11 @@ export const CONNECTION_IDLE_S = 255;
 export const ALARM_TICK_MS = 50;
 /** Milliseconds in which requests in flight may finish when the node stops. */
 export const STOP_GRACE_MS = 10_000;
-/** Topics that have metrics of their own. The metrics sum up all others, which keeps the scrape small. */
+/** Maximum number of topics that have metrics of their own. The metrics sum up all others, which keeps the scrape small. */
 export const METRIC_TOPICS_MAX = 200;
-/** Groups and partitions that have metrics of their own. */
+/** Maximum number of groups and partitions that have metrics of their own. */
 export const METRIC_GROUPS_MAX = 500;
-/** Nodes of a cluster: each additional node is one more to replicate to and to wait for. */
+/** Maximum number of nodes of a cluster: each additional node is one more to replicate to and to wait for. */
 export const CLUSTER_NODES_MAX = 9;
 /** The highest priority of a node. Of the nodes that could lead, the one with the highest priority becomes leader. */
 export const NODE_PRIORITY_MAX = 1000;

@@ -33,14 +33,14 @@ export interface Config {
   readonly segmentsKept: number;
   readonly disk: "auto" | "uring" | "worker";
   readonly writeTimeoutMs: number;
-  /** Threads for HTTP besides the one that owns the log; 0: that one does everything. */
+  /** Number of HTTP threads besides the main thread, which owns the log; 0: the main thread serves HTTP itself. */
   readonly httpThreads: number;
-  /** Waiting writes at which the HTTP threads start. */
+  /** Number of waiting writes at which the HTTP threads start. */
   readonly httpThreadsFrom: number;
   readonly inflightBytesMax: number;
-  /** Processes that may run queries at the same time. */
+  /** Maximum number of processes that may run queries at the same time. */
   readonly queryProcessesMax: number;
-  /** Bytes of memory that one of them may take. */
+  /** Maximum memory of one query process in bytes. */
   readonly queryBytesMax: number;
   readonly bodyBytesMax: number;
   readonly recordBytesMax: number;
@@ -97,7 +97,7 @@ const QUERY_BYTES_MAX = 1024 ** 3;
 /** Memory that is assumed per key when RF_SHARED_ENTRIES is not set. */
 const BYTES_PER_KEY = 256;
 
-/** With fewer processors, HTTP threads made nothing faster (docs/adr/0015-http-threads.md). */
+/** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/adr/0015-http-threads.md). */
 const PROCESSORS_FOR_THREADS = 4;
 
 /** The number of HTTP threads that `auto` stands for. One processor is left for the log. */

@@ -27,7 +27,7 @@ interface TlsTexts {
   readonly key: string;
 }
 
-/** The files of these texts. */
+/** The TLS files that are watched for changes. */
 type WatchedTls = TlsFiles & { readonly cert: NamedFile; readonly key: NamedFile };
 
 type UseTls = (tls: TlsTexts) => boolean | Promise<boolean>;

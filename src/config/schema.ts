@@ -292,7 +292,7 @@ export type Variable = keyof typeof ConfigSchema.entries;
 /** Every variable's name, in the order of the reference. */
 export const VARIABLES = Object.keys(ConfigSchema.entries) as readonly Variable[];
 
-/** The facts of a variable besides its description. */
+/** The metadata of a variable besides its description. */
 export function factsOf(variable: Variable): FieldFacts {
   return v.getMetadata(innermost(variable)) as unknown as FieldFacts;
 }

@@ -42,7 +42,7 @@ const RATE_NUMBERS = 3;
 const SECRET = /^[\x21-\x7e]+$/;
 const NUMBER = /^\d+(\.\d+)?$/;
 
-/** Larger numbers are accepted and mean this limit. */
+/** Parses a number of a rate limit. A number that is too large is capped, not refused. */
 const capped = (text: string): number => Math.min(Number(text), Number.MAX_SAFE_INTEGER);
 
 /** One token as it is written in the list, with the numbers that belong to it. */

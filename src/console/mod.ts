@@ -1,5 +1,5 @@
 // The console: a web page that shows a node and its cluster, and sends requests to its HTTP API. The page is embedded in the
-// program. It needs a token of the node for everything that it shows. Served by `http/`.
+// program. It needs a token of the node for everything that it shows. `http/` serves it.
 
 import { readAssets } from "../lib/read-assets.ts" with { type: "macro" };
 

@@ -19,7 +19,7 @@ export function encodeHttp1(shape: RequestShape, authority: string): Uint8Array 
   return Buffer.concat([Buffer.from(head, "latin1"), body]);
 }
 
-/** A connection as a lane of the load generator. It reconnects automatically when the server closes it. */
+/** A connection as a request slot (lane) of the load generator. It reconnects automatically when the server closes it. */
 export class Http1Connection implements Lane, SocketUser {
   readonly #run: Run;
   readonly #authority: string;
@@ -56,7 +56,7 @@ export class Http1Connection implements Lane, SocketUser {
     this.#intended = intended;
     this.#sent = now;
     this.#run.tally.sent(this.#request.length, now);
-    if (this.#isOpen) this.#outbox.write(this.#request); // Else `opened` does it.
+    if (this.#isOpen) this.#outbox.write(this.#request); // Otherwise `opened` sends the request.
   }
 
   opened(socket: Socket<SocketUser>): void {

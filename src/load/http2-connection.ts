@@ -25,7 +25,7 @@ const STREAM_ID_MAX = 2 ** 31 - 1;
 const WINDOW_RETURN_BYTES = 2 ** 28;
 const NOTHING = new Uint8Array(0);
 
-/** A connection with `streamCount` lanes. */
+/** An HTTP/2 connection with `streamCount` concurrent requests. */
 export class Http2Connection implements SocketUser {
   readonly #run: Run;
   readonly #authority: string;
@@ -224,7 +224,7 @@ export class Http2Connection implements SocketUser {
   }
 
   #start(stream: Http2Stream): void {
-    if (!this.#isReady) return; // `#begin` starts it later.
+    if (!this.#isReady) return; // `#begin` starts the stream later.
     const { request } = stream;
     const length = request.body.length;
     stream.id = this.#nextId;

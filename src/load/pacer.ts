@@ -1,5 +1,5 @@
-// Decides when an idle lane sends its next request. At saturation: at once. At a fixed rate: by a schedule that does not
-// depend on replies, so that a stall of the server counts in full (no coordinated omission).
+// Decides when an idle lane (a connection or an HTTP/2 stream) sends its next request. At saturation: at once. At a fixed rate:
+// by a schedule that does not depend on replies, so that a stall of the server counts in full (no coordinated omission).
 
 // Free entries at the front of the queue before the queue is compacted.
 const TAKEN_MAX = 1024;
@@ -13,7 +13,7 @@ export interface Lane {
   send(intended: number, now: number): void;
 }
 
-/** Receives every lane that becomes idle. */
+/** Decides when each idle lane (a connection or an HTTP/2 stream) sends its next request. */
 export interface Pacer {
   /** Starts to send requests that are due before `until`. Requests that are late are still sent afterwards. */
   start(now: number, until: number): void;
@@ -73,7 +73,7 @@ export class RatePacer implements Pacer {
       if (due >= this.#until) return Number.POSITIVE_INFINITY;
       if (due > now) return due - now;
       const lane = this.#waiting[this.#taken];
-      if (lane === undefined) return ALL_BUSY_WAIT_MS; // The next idle lane sends it.
+      if (lane === undefined) return ALL_BUSY_WAIT_MS; // The next idle lane sends the due request.
       this.#taken += 1;
       if (this.#taken === TAKEN_MAX) {
         this.#waiting = this.#waiting.slice(TAKEN_MAX);

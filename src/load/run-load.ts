@@ -39,7 +39,7 @@ export interface LoadOptions {
 
 /** The progress since the measurement began. */
 export interface LoadProgress {
-  /** Share of the measured time; 0 during the warm-up. */
+  /** The elapsed fraction of the measurement; 0 during the warm-up. */
   readonly share: number;
   readonly replies: number;
   readonly records: number;
@@ -78,7 +78,7 @@ export interface LoadResult {
   readonly unanswered: number;
   /** Latency from the scheduled send time: corrected for coordinated omission. */
   readonly latency: LatencySummary;
-  /** Fixed rate: from the actual send time. */
+  /** Latency from the actual send time. Only measured at a fixed rate. */
   readonly service?: LatencySummary;
   readonly client: CpuFigures;
   readonly server?: CpuFigures;

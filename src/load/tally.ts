@@ -15,7 +15,7 @@ export class Tally {
   #dueUntil = Number.POSITIVE_INFINITY;
   #first = Number.POSITIVE_INFINITY;
   #last = 0;
-  /** Replies in the whole run, including the warm-up. */
+  /** Number of replies in the whole run, including the warm-up. */
   answered = 0;
   replies = 0;
   records = 0;

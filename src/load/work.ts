@@ -3,7 +3,7 @@
 /** A request, independent of the HTTP version. Header names are in lower case. */
 export interface RequestShape {
   readonly method: "GET" | "POST";
-  /** Path and query. */
+  /** The path and query string of the request's URL. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
@@ -28,7 +28,7 @@ export interface ReplyTimes {
   readonly now: number;
 }
 
-/** The result of `readReply`. */
+/** The number of records in a reply and the request to send next, as `readReply` returns them. */
 export interface ReplyReading {
   readonly records: number;
   /** The next request. Undefined: repeat the same request. */

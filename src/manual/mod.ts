@@ -1,4 +1,4 @@
-// The interface of the manual.
+// The documentation that is embedded in the program, as Markdown and as HTML with a search.
 
 export { anchor } from "./anchor.ts";
 export { manualFile } from "./files.ts";

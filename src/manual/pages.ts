@@ -38,7 +38,7 @@ export interface Page {
   readonly markdown: string;
 }
 
-/** All pages. */
+/** All pages of the documentation. */
 export const MANUAL: readonly Page[] = [
   { path: "concepts/start", title: "Start", file: "docs/start.md", markdown: startText },
   { path: "concepts/how-to", title: "How do I …?", file: "docs/how-to.md", markdown: howToText },

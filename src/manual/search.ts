@@ -3,13 +3,13 @@
 import { anchor } from "./anchor.ts";
 import { MANUAL } from "./pages.ts";
 
-/** A section that contains all words. */
+/** A search result: a section of the documentation that contains all search terms. */
 export interface Finding {
-  /** The address on the node. */
+  /** The URL at which the node serves the section. */
   readonly link: string;
   readonly page: string;
   readonly heading: string;
-  /** The text around the first word. */
+  /** The text around the first search term. */
   readonly excerpt: string;
 }
 
@@ -22,7 +22,7 @@ interface Section extends Omit<Finding, "excerpt"> {
 const FINDINGS_MAX = 30;
 const WORDS_MAX = 8;
 const EXCERPT_CHARS = 180;
-/** What a word counts for in the title of the page, in the heading and in the text. */
+/** The score of a match in the page title, in the section heading and in the text. */
 const WEIGHTS = [5, 10, 1] as const;
 
 let sections: readonly Section[] | undefined;
@@ -80,7 +80,7 @@ function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonl
   });
 }
 
-/** Markdown without its marks. */
+/** Strips the Markdown syntax from a text. */
 const plain = (markdown: string): string =>
   markdown
     .replace(/!?\[([^\]]*)\]\([^)]*\)/g, "$1")

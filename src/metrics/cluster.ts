@@ -1,5 +1,5 @@
 // The series of `/metrics_ha`: the cluster as one node sees it. Names that begin with `ramforge_` belong to the published
-// interface and must not change. `docs/reference/metrics.md` lists all series, and a test compares.
+// interface and must not change. `docs/reference/metrics.md` lists all series, and a test checks that list.
 
 import { type Metric, Registry } from "prom-client";
 import type { NodeProbe } from "../broker/mod.ts";
@@ -112,7 +112,7 @@ const perPeer =
       .peers.filter(isShown)
       .map((peer) => ({ value: value(peer), labels: { peer: peer.nodeId } }));
 
-/** Only the leader knows how far the others are. Other nodes do not export these series. */
+/** Only the leader knows the replication progress of its peers. Other nodes do not export these series. */
 const isKnown = (peer: PeerNumbers): boolean => peer.state !== "unknown";
 
 const wasHeard = (peer: PeerNumbers): boolean =>

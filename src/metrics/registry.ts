@@ -1,4 +1,4 @@
-// All series of the node, by name. `docs/reference/metrics.md` lists the same, and a test compares.
+// All series of the node, by name. `docs/reference/metrics.md` lists them too, and a test checks that list.
 
 import { Registry } from "prom-client";
 import type { NodeProbe } from "../broker/mod.ts";
@@ -10,7 +10,7 @@ import { counter, counters, gauge, gauges, histograms, type Sample } from "./ser
 export interface MetricsSources {
   readonly version: string;
   readonly http: Pick<HttpServer, "probe">;
-  /** The node that is open now. */
+  /** Returns the statistics of the node's current replica. */
   readonly node: () => Omit<NodeProbe, "cluster">;
   /** Certificate files that the node uses, and when the first certificate in each file expires. */
   readonly certificates: () => readonly { readonly path: string; readonly endsMs: number }[];
@@ -24,9 +24,9 @@ export interface Metrics {
 
 /** Limits of the number of series. */
 export interface SeriesLimits {
-  /** Topics that have series of their own. All others share one. */
+  /** Maximum number of topics that have series of their own. All others share one. */
   readonly topicsMax: number;
-  /** Groups, counted per partition, that have series of their own. The others have none. */
+  /** Maximum number of groups, counted per partition, that have series of their own. The others have none. */
   readonly groupsMax: number;
 }
 
@@ -56,7 +56,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
   return { text: () => registry.metrics() };
 }
 
-/** The processes that run queries, joins and SQL statements. */
+/** Metrics of the processes that run queries, joins and SQL statements. */
 const queryMetrics = ({ http }: MetricsSources) => [
   gauge(
     "ayder_query_processes",
@@ -155,7 +155,7 @@ function* perTopic(
       others += value;
     }
   }
-  // No topic can have this name.
+  // The label value for all other topics is not a valid topic name, so it cannot collide with one.
   if (others > 0) yield { value: others, labels: { topic: "*" } };
 }
 
@@ -269,7 +269,7 @@ const memoryMetrics = ({ node, http }: MetricsSources) => [
   }),
 ];
 
-/** The files of the log, and the upkeep of them. */
+/** Metrics of the log files and their background maintenance. */
 const logMetrics = ({ node }: MetricsSources) => [
   gauge(
     "ayder_turn_longest_seconds",
@@ -333,7 +333,7 @@ const logMetrics = ({ node }: MetricsSources) => [
   ),
 ];
 
-/** The disk's free space, and the way of a write to it. */
+/** Metrics of free disk space and of the write path. */
 const writeMetrics = ({ node }: MetricsSources) => [
   gauge(
     "ayder_disk_free_bytes",

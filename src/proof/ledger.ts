@@ -43,7 +43,7 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 /** Number of faults by kind. */
 export type FaultCounts = Readonly<Record<FaultKind, number>>;
 
-/** Faults that are described in the report. All are counted. */
+/** Maximum number of faults that are described in the report. All are counted. */
 const FAULTS_TOLD_MAX = 20;
 const FILLER_CHARS = 80;
 const FILLER = "abcdefghijklmnopqrstuvwxyz0123456789".repeat(4);
@@ -62,7 +62,7 @@ export function recordValue(id: string, place: number, count: number): string {
 export const recordValues = ({ id, count }: WriteRequest): string[] =>
   Array.from({ length: count }, (_, place) => recordValue(id, place, count));
 
-/** Extracts the name from a value; undefined when the value is not exactly one that a writer creates. */
+/** Extracts request id, position and count from a record's value; undefined if no writer creates such a value. */
 function parseValue(value: string) {
   const match = /^([^/]+)\/(\d+)\/(\d+):/.exec(value);
   if (match === null) return undefined;

@@ -5,7 +5,7 @@ import { waitUntil } from "./patience.ts";
 
 const START_MS_MAX = 30_000;
 const ASK_MS_MAX = 1000;
-/** Log lines that are kept, to report why the node ended. */
+/** Number of log lines that are kept, to report why the node ended. */
 const LINES_KEPT = 50;
 const LINE_CHARS_MAX = 2000;
 
@@ -51,7 +51,7 @@ export class NodeProcess implements AsyncDisposable {
     return this.#child.pid;
   }
 
-  /** Base URL of its HTTP address; undefined until the node has logged that it is started. */
+  /** Base URL of the node's HTTP address; undefined until the node has logged that it is started. */
   get url(): string | undefined {
     return this.#url;
   }

@@ -47,7 +47,7 @@ export class Reader {
     return this.#committed >= 0;
   }
 
-  /** How it continued after `mark`; undefined: not yet. */
+  /** Where the reader resumed after the last kill; undefined until it has resumed. */
   get resumption(): Resumption | undefined {
     return this.#resumption;
   }

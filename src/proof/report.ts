@@ -6,9 +6,9 @@ import type { FaultCounts } from "./ledger.ts";
 export interface RoundReport {
   readonly round: number;
   readonly killed: string;
-  /** Records that had been acknowledged in all rounds when the node was killed. */
+  /** Number of records that had been acknowledged in all rounds when the node was killed. */
   readonly acknowledged_records_at_kill: number;
-  /** Requests without a reply because of the kill. */
+  /** Number of requests without a reply because of the kill. */
   readonly unanswered_writes: number;
   /** Unanswered requests with an idempotency key, which were sent again; and how many of them had already been stored. */
   readonly retried_writes: number;
@@ -26,7 +26,7 @@ export interface RoundReport {
     readonly commit_in_doubt: number | null;
     readonly first_consumed_offset: number;
   }[];
-  /** Acknowledged records that were checked after this round, including those of earlier rounds. */
+  /** Number of acknowledged records that were checked after this round, including those of earlier rounds. */
   readonly records_checked: number;
 }
 

@@ -10,7 +10,7 @@ import type { RoundReport, StateReport } from "./report.ts";
 import { Route } from "./route.ts";
 import { Writers } from "./writers.ts";
 
-/** Partitions of the topic. */
+/** Number of partitions of the crash test's topic. */
 export const PARTITIONS = 4;
 const TOPIC = "proof";
 const GROUP = "readers";
@@ -18,9 +18,9 @@ const WRITERS = 8;
 /** Minimum number of acknowledged requests before a kill, and the largest random addition to it. */
 const ANSWERS_BEFORE_MIN = 600;
 const ANSWERS_BEFORE_SPREAD = 400;
-/** Acknowledged requests after the restart, before the round ends. */
+/** Number of acknowledged requests after the restart, before the round ends. */
 const ANSWERS_AFTER = 200;
-/** Acknowledged requests that are sent again with their idempotency keys after each round. */
+/** Number of acknowledged requests that are sent again with their idempotency keys after each round. */
 const REPEATED = 40;
 const STEP_MS_MAX = 60_000;
 

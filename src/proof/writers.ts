@@ -14,13 +14,13 @@ const PAUSE_MS = 5;
 
 /** Counters of all writers. */
 export interface WriterCounts {
-  /** Acknowledged requests. */
+  /** Number of write requests that a node has acknowledged. */
   readonly acknowledged: number;
-  /** Requests without a reply. */
+  /** Number of write requests that got no reply. */
   readonly unanswered: number;
-  /** Requests that were sent again with their idempotency key. */
+  /** Number of requests that were sent again with their idempotency key. */
   readonly retried: number;
-  /** How many of those had already been stored. */
+  /** Number of retried requests that an earlier attempt had already stored. */
   readonly duplicates: number;
 }
 

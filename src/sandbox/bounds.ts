@@ -1,10 +1,10 @@
 // The limits of a sandbox, each with its reason. They cannot be configured.
 
-/** Visitors with a node at the same time: each node takes about 90 MiB of memory. */
+/** Maximum number of visitors with a node at the same time: each node takes about 90 MiB of memory. */
 export const VISITORS_MAX = 8;
-/** Visitors from one IP address, so that one client cannot use all places. */
+/** Maximum number of visitors from one IP address, so that one client cannot fill the sandbox. */
 export const VISITORS_PER_CLIENT_MAX = VISITORS_MAX / 2;
-/** Crash tests at the same time: each starts up to three nodes and uses one core. */
+/** Maximum number of crash tests at the same time: each starts up to three nodes and uses one core. */
 export const PROOFS_MAX = 1;
 /** Milliseconds between two crash tests of one visitor, so that others get a turn. */
 export const PROOF_PAUSE_MS = 3000;
@@ -28,13 +28,13 @@ export const VALUE_BYTES_MAX = 8192;
  * Bytes that one visitor may write in total: the node needs a few times as much disk space, including preallocated files.
  */
 export const VISITOR_BYTES_MAX = 4 << 20;
-/** Topics of one visitor: the list must fit on the page. */
+/** Maximum number of topics of one visitor: the list must fit on the page. */
 export const TOPICS_MAX = 8;
-/** Partitions of one topic. */
+/** Maximum number of partitions of one topic. */
 export const PARTITIONS_MAX = 8;
-/** Bytes that are retained per partition. */
+/** Maximum bytes that are retained per partition. */
 export const PARTITION_BYTES_MAX = 1 << 18;
-/** Records in one consume reply. */
+/** Maximum number of records in one consume reply. */
 export const CONSUME_RECORDS_MAX = 20;
 /** Timeout of a request to a visitor's node in milliseconds. */
 export const CALL_MS_MAX = 10_000;

@@ -17,7 +17,7 @@ export interface ProofsOptions extends NodeOptions {
   readonly complain: (message: string) => void;
 }
 
-/** Runs crash tests, with a limit for those at the same time. */
+/** Runs crash tests, and limits how many run at the same time. */
 export class Proofs implements AsyncDisposable {
   readonly #options: ProofsOptions;
   readonly #running = new Map<Promise<void>, AbortController>();

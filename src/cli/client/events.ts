@@ -39,14 +39,14 @@ export async function followEvents(
         lastId = fields.get("id") ?? lastId;
       }
     } catch (error) {
-      // A broken connection is no answer: the node may be restarting.
+      // Reconnect after a broken connection or a transient error: the node may be restarting.
       const isRefused = error instanceof NodeUnavailable && !error.isPassing;
       if (isFirst || isRefused) throw error;
     }
   }
 }
 
-/** The text between empty lines. */
+/** Splits a Server-Sent Events stream into its blocks, which empty lines separate. */
 async function* blocksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let text = "";

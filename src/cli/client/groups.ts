@@ -15,7 +15,7 @@ import {
 } from "./plan.ts";
 import { printQueue } from "./queue.ts";
 
-/** A group in a reply. */
+/** A consumer group, as the HTTP API returns it. */
 interface Group extends Fields {
   readonly topic: string;
   readonly group: string;
@@ -24,10 +24,10 @@ interface Group extends Fields {
 }
 
 const shown = (offset: unknown): string => (offset === null ? "-" : String(offset));
-/** Work queues have no age. */
+/** Formats how far a group is behind in time. Work queues do not report such a lag. */
 const ageOf = (ms: unknown): string => (ms === 0 || ms === undefined ? "-" : ageText(Number(ms)));
 
-/** Plans `ayder groups`. */
+/** Builds the request of `ayder groups`, and the function that runs the command. */
 export function groups({ values, words }: Given<"groups">): Plan {
   const [action = "list", topicName, groupName] = words;
   if (action === "list") return list(topicName);

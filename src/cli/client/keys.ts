@@ -21,7 +21,7 @@ function contentOf(base64: unknown): { readonly value: string } | { readonly val
   return isUtf8(bytes) ? { value: bytes.toString() } : { value_b64: String(base64) };
 }
 
-/** Plans `ayder kv`. */
+/** Builds the request of `ayder kv`, and the function that runs the command. */
 export function keys({ values, words }: Given<"kv">): Plan {
   const [action, namespace = "", name, value] = words;
   const space = `/kv/${encodeURIComponent(namespace)}`;

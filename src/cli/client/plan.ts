@@ -12,7 +12,7 @@ export interface NodeRequest {
   /** What the command is trying to do, for its error message: `create the topic`. */
   readonly act: string;
   readonly method?: "GET" | "POST" | "PUT" | "DELETE";
-  /** Path and query. */
+  /** The path and query string of the request's URL. */
   readonly path: string;
   /** `stdin`: the body is read from standard input. */
   readonly body?: object | string | "stdin";
@@ -21,7 +21,7 @@ export interface NodeRequest {
 
 /** A command that is ready to run. */
 export interface Plan {
-  /** The first request of the command, or one that stands for all of them. */
+  /** The request that `--curl` prints: the command's first request, or a representative one. */
   readonly request: NodeRequest;
   /** Sends the request, and prints the outcome. */
   readonly run: (session: Session) => Promise<void>;
@@ -39,7 +39,7 @@ interface ClientValues {
 /** A reply as JSON. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** A command that runs: its connection and its output. */
+/** The context of a running client command: its connection and its output. */
 export interface Session {
   readonly voice: Voice;
   readonly url: URL;

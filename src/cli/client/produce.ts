@@ -5,10 +5,10 @@ import { PatientClient } from "../patient-client.ts";
 import { type Plan, queryOf } from "./plan.ts";
 
 const NEWLINE = 10;
-/** Bytes of one request. A longer line is sent alone. */
+/** Maximum body size of one produce request in bytes. A longer line is sent in a request of its own. */
 const REQUEST_BYTES = 1 << 20;
 
-/** Plans `ayder produce`. */
+/** Builds the request of `ayder produce`, and the function that runs the command. */
 export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan {
   const { key, partition } = values;
   const path = `/broker/topics/${encodeURIComponent(topic)}/produce-ndjson`;
@@ -20,7 +20,7 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
       if (process.stdin.isTTY) voice.complain("Type one record per line. Ctrl-D ends the command");
       let stored = 0;
       for await (const lines of requestsOf(process.stdin)) {
-        // With its own key, a request can be repeated when its reply is lost.
+        // Each request has its own idempotency key, so it can be retried when its reply is lost.
         const query = queryOf({ key, partition, idempotency_key: crypto.randomUUID() });
         const reply = await client.ask(path + query, lines);
         stored += Number(reply["count"]);
@@ -33,7 +33,7 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
   };
 }
 
-/** Complete lines, as many as are there and fit into a request. The last one may have no newline. */
+/** Groups the available input lines into request bodies of limited size. The last line may lack a newline. */
 async function* requestsOf(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let rest: Buffer = Buffer.alloc(0);
   for await (const piece of input) {

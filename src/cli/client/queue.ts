@@ -13,7 +13,7 @@ import {
 } from "./plan.ts";
 import { runWorker } from "./worker.ts";
 
-/** Plans `ayder queue`. */
+/** Builds the request of `ayder queue`, and the function that runs the command. */
 export function queue(given: Given<"queue">): Plan {
   const [action = "", topic = "", group = "", ...command] = given.words;
   if (command.length > 0 && action !== "work")
@@ -62,7 +62,7 @@ const show = (request: Plan["request"]): Plan => ({
   run: async (session) => printQueue(session, await sendForJson(session, request)),
 });
 
-/** Prints the numbers of a queue. */
+/** Prints the message counts of a queue. */
 export function printQueue(session: Session, reply: Fields): void {
   const head = ["READY", "LEASED", "DELAYED", "DEAD", "WORKERS WAITING", "TROUBLE"];
   printRows(session, [reply], head, (row) => [

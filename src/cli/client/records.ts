@@ -6,7 +6,7 @@ import { followEvents } from "./events.ts";
 import { type Plan, queryOf, type Session, sendForJson } from "./plan.ts";
 import { durationOption } from "./topics.ts";
 
-/** A record in a reply. */
+/** A record, as the HTTP API returns it. */
 interface Message {
   readonly partition: number;
   readonly offset: number;
@@ -39,7 +39,7 @@ function messageText(message: Message, { style }: Voice): string {
   return `${style.dim(`${time}  ${place}`)}  ${key}${message.value}`;
 }
 
-/** Plans `ayder consume`. */
+/** Builds the request of `ayder consume`, and the function that runs the command. */
 export function consume({ values, words: [topic = "", group] }: Given<"consume">): Plan {
   const { partition, since, limit = Number.POSITIVE_INFINITY, raw: isRaw } = values;
   durationOption("since", since);
@@ -102,7 +102,7 @@ async function commit(
   });
 }
 
-/** Plans `ayder tail`. */
+/** Builds the request of `ayder tail`, and the function that runs the command. */
 export function tail({ values, words: [topic = ""] }: Given<"tail">): Plan {
   const { partition, since, raw: isRaw } = values;
   durationOption("since", since);

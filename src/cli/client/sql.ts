@@ -9,7 +9,7 @@ import { durationOption } from "./topics.ts";
 
 type Value = string | number | bigint | null;
 
-/** The last fields of every reply. */
+/** The fields that follow the rows in the reply to an SQL statement. */
 interface Ending {
   readonly ok: boolean;
   readonly message?: string;
@@ -18,7 +18,7 @@ interface Ending {
 
 const ROW_START = '{"row":';
 
-/** Plans `ayder sql`. */
+/** Builds the request of `ayder sql`, and the function that runs the command. */
 export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
   const { since } = values;
   durationOption("since", since);

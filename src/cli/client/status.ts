@@ -3,7 +3,7 @@
 import { ageText } from "../terminal.ts";
 import { type Fields, type Plan, printRows, type Session, sendForJson } from "./plan.ts";
 
-/** A member in a reply. */
+/** A cluster member, as the HTTP API returns it. */
 interface Member extends Fields {
   readonly node_id: string;
   readonly http_addr: string;
@@ -22,7 +22,7 @@ interface Membership {
 
 const REQUEST = { act: "show the cluster", path: "/ha/membership" };
 
-/** Plans `ayder status`. */
+/** Builds the request of `ayder status`, and the function that runs the command. */
 export const status = (): Plan => ({
   request: REQUEST,
   run: async (session) => {

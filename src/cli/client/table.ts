@@ -2,16 +2,16 @@
 
 import type { CommandFacts, Option } from "../option.ts";
 
-/** The option of every command for programs. */
+/** The `--json` option, for machine-readable output. */
 export const JSON_OPTION = { summary: "Print JSON." } as const satisfies Option;
-/** The option of commands that send requests to a node. */
+/** The `--token` option of commands that send requests to a node. */
 export const TOKEN_OPTION = {
   summary: "The bearer token.",
   value: "TOKEN",
   fallback: "dev",
   variable: "AYDER_TOKEN",
 } as const satisfies Option;
-/** The option of commands that connect to nodes with TLS. */
+/** The `--ca` option of commands that connect to nodes with TLS. */
 export const CA_OPTION = {
   summary: "Trusted CA certificates in PEM, instead of those of the system.",
   value: "FILE",
@@ -45,7 +45,7 @@ const RAW = {
 } as const satisfies Option;
 const TOPIC = { name: "topic", summary: "The topic." } as const;
 
-/** These commands by name. */
+/** The client commands by name. */
 export const CLIENT_COMMANDS = {
   topics: {
     summary: "List, show, create and delete topics.",

@@ -15,7 +15,7 @@ import {
   sendForJson,
 } from "./plan.ts";
 
-/** A topic in a reply. */
+/** A topic, as the HTTP API returns it. */
 interface Topic extends Fields {
   readonly topic: string;
   readonly mode: string;
@@ -40,7 +40,7 @@ export function durationOption(name: string, text: string | undefined): number |
   return ms;
 }
 
-/** Plans `ayder topics`. */
+/** Builds the request of `ayder topics`, and the function that runs the command. */
 export function topics({ values, words: [action = "list", name] }: Given<"topics">): Plan {
   if (action === "list") return LIST;
   const topic = needed("topics", "<topic>", name);

@@ -4,14 +4,14 @@
 import { PatientClient } from "../patient-client.ts";
 import type { Session } from "./plan.ts";
 
-/** What a worker does. */
+/** The settings of a queue worker. */
 interface Work {
   readonly topic: string;
   readonly group: string;
   readonly command: readonly string[];
-  /** Number of messages at a time. */
+  /** Number of messages that the worker processes concurrently. */
   readonly jobs: number;
-  /** Ends when there is no message; otherwise on SIGINT or SIGTERM. */
+  /** Whether the worker exits when the queue has no message. Otherwise it runs until SIGINT or SIGTERM. */
   readonly endsWhenEmpty: boolean;
 }
 
@@ -31,7 +31,7 @@ interface Message {
 const EXTEND_AT = 0.5;
 const REASON_CHARS_MAX = 200;
 
-/** Works until it is stopped. Messages in progress are finished and settled first. */
+/** Processes messages until the worker is stopped. Messages in progress are finished and settled first. */
 export async function runWorker(
   { voice, url, token, ca, isJson }: Session,
   work: Work,

@@ -56,5 +56,5 @@ export const call = async (...request: Parameters<typeof send>): Promise<Fields>
 export const wordsOf = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
 
-/** A part of a path. */
+/** Percent-encodes one segment of a URL path. */
 export const part = (text: string): string => encodeURIComponent(text);

@@ -25,7 +25,7 @@ function viewOf(hash: string): View {
   return name === "sql" ? sqlView() : clusterView();
 }
 
-/** Shows the view of the address. */
+/** Shows the view that the page's URL names. */
 function show(): void {
   const hash = location.hash === "" ? "#/" : location.hash;
   view = viewOf(hash);

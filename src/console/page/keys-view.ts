@@ -4,7 +4,7 @@ import { make } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
 import { button, duration, form, section, table, type View } from "./parts.ts";
 
-/** Text of base64, or the base64 itself when the bytes are no text. */
+/** Decodes base64 to text. Returns the base64 unchanged when the bytes are not text. */
 function textOf(base64: string): string {
   const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   try {

@@ -52,7 +52,7 @@ export function messages(topic: string): HTMLElement {
     const take = (record: Fields): void => {
       shown.unshift(record);
       shown.length = Math.min(shown.length, SHOWN_MAX);
-      // A view that was left must not go on reading.
+      // Stop reading records once the user has left the view.
       if (list.isConnected) list.replaceChildren(tableOf(shown));
       else following?.abort();
     };
@@ -146,7 +146,7 @@ const tableOf = (found: readonly Fields[]): HTMLElement =>
     "messages",
   );
 
-/** The value in one line, which opens to the whole value: JSON with indentation. */
+/** Shows a record's value as one line that expands to the whole value, with JSON indented. */
 function shownValue(text: string, headers: Fields): HTMLElement {
   const cut = text.slice(0, VALUE_CHARS_MAX);
   const pieces = [prettyOf(cut)];

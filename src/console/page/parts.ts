@@ -66,7 +66,7 @@ export function link(text: string, href: string): HTMLAnchorElement {
   return element;
 }
 
-/** A button that runs `act` after a question, if there is one. Errors are shown by `tell`. */
+/** A button that runs `act`, after an optional confirmation dialog. `tell` shows errors. */
 export function button(
   text: string,
   act: () => Promise<unknown>,

@@ -21,7 +21,7 @@ export function sqlView(): View {
       return `${number(rows.length)} rows from ${number(stats.records)} records in ${took} ms`;
     },
   );
-  // The usual shortcut of SQL consoles.
+  // Run the statement with the keyboard shortcut that is usual in SQL consoles.
   run.addEventListener("keydown", (event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run.requestSubmit();
   });

@@ -4,7 +4,7 @@
 //   bun build.ts --target linux-x64-musl  another one; may be given more than once
 //   bun build.ts --all                    all of them
 //
-// The same commit gives the same bytes, wherever it is built: `dist/SHA256SUMS` says which.
+// The same commit gives the same bytes, wherever it is built: `dist/SHA256SUMS` has their checksums.
 // A machine that cannot build liburing still gets a working binary: it then writes through a worker thread.
 
 import { existsSync } from "node:fs";
@@ -22,7 +22,7 @@ const TOOL_PREFIX = {
 
 type Architecture = keyof typeof TOOL_PREFIX;
 
-/** What can be built. The musl binaries need `libstdc++` on the machine that runs them. */
+/** The platforms for which an executable can be built. The musl binaries need `libstdc++` on the machine that runs them. */
 const TARGETS = {
   "linux-x64": { bun: "bun-linux-x64", architecture: "x64" },
   "linux-arm64": { bun: "bun-linux-arm64", architecture: "arm64" },
@@ -32,7 +32,7 @@ const TARGETS = {
 
 type TargetName = keyof typeof TARGETS;
 
-/** All targets. */
+/** The names of all build targets. */
 export const TARGET_NAMES = Object.keys(TARGETS) as readonly TargetName[];
 
 const ROOT = import.meta.dir;
@@ -59,8 +59,8 @@ export async function compile(options: {
       join(ROOT, "src/io/disk-worker.ts"),
       join(ROOT, "src/http/threads/http-worker.ts"),
     ],
-    // Flat, because in the binary all modules of the program say that they lie at the root: a worker's
-    // `new URL("./disk-worker.ts", import.meta.url)` finds nothing in a folder. So workers have names of their own.
+    // Output names have no folders: in the binary every module's `import.meta.url` is at the root, so `new
+    // URL("./disk-worker.ts", import.meta.url)` would miss a worker in a folder. Worker file names must be unique.
     naming: { entry: "[name].[ext]" },
     minify: true,
     bytecode: true,
@@ -75,7 +75,7 @@ export async function compile(options: {
     compile: {
       target: TARGETS[target].bun,
       outfile,
-      // A `.env` or `bunfig.toml` of the folder in which the server is started is none of its business.
+      // The server must not load a `.env` or `bunfig.toml` from its working directory.
       autoloadDotenv: false,
       autoloadBunfig: false,
     },
@@ -83,7 +83,7 @@ export async function compile(options: {
   });
 }
 
-/** Puts the built library in the place of `src/io/embedded.ts`, which a run from source sees as it is. */
+/** Replaces `src/io/embedded.ts` with a module that embeds the built liburing. A run from source uses the original file. */
 function embed(build: Bun.PluginBuilder, library: string | undefined): void {
   if (library === undefined) return;
   build.onLoad({ filter: /\/src\/io\/embedded\.ts$/ }, () => ({
@@ -93,7 +93,7 @@ export const liburingPath: string | undefined = path;`,
   }));
 }
 
-/** The short commit that is built; a container's build has no checkout and is told. */
+/** The short hash of the commit being built. A container build has no git checkout and passes it in `AYDER_COMMIT`. */
 async function commit(): Promise<string> {
   const { AYDER_COMMIT: told } = process.env;
   if (told !== undefined && told !== "") return told;
@@ -127,7 +127,7 @@ export async function findLiburing(architecture: Architecture): Promise<string |
   }
 }
 
-/** Says in one line what a failed command wrote. */
+/** Summarizes the output of a failed command in one line. */
 function describe(error: unknown): string {
   if (error instanceof $.ShellError)
     return (error.stderr.toString().trim() || error.message).slice(-500);
@@ -135,9 +135,9 @@ function describe(error: unknown): string {
 }
 
 /**
- * Builds liburing from the source package of Debian trixie, through an apt of its own: own sources, lists and
- * cache, so that the system's stays as it was. Signatures are checked with Debian's keyring.
- * The source package, because its `liburing-ffi` is free of any libc: one file serves glibc and musl.
+ * Builds liburing from the source package of Debian trixie. apt runs with private sources, lists and cache, so the system's apt
+ * state is untouched. Signatures are checked with Debian's keyring. The source package is used because its `liburing-ffi` needs
+ * no libc: one file serves glibc and musl.
  */
 async function buildLiburing(architecture: Architecture, out: string): Promise<void> {
   const prefix = TOOL_PREFIX[architecture];
@@ -156,7 +156,7 @@ async function buildLiburing(architecture: Architecture, out: string): Promise<v
       throw new Error(`Cannot use ${built}: it depends on a libc ${undefinedNames}`);
     }
     await mkdir(DIST, { recursive: true });
-    // Copied beside its place first: two builds at once must not see half a library.
+    // Copy to a temporary name, then rename: a concurrent build must not see a half-written library.
     await $`cp ${stripped} ${out}.${process.pid}`.quiet();
     await rename(`${out}.${process.pid}`, out);
   } finally {
@@ -204,7 +204,7 @@ function hostTarget(): TargetName {
   return `linux-${process.arch === "arm64" ? "arm64" : "x64"}${musl}`;
 }
 
-/** Reads which targets are asked for. */
+/** Reads the build targets from the command line. */
 function chosenTargets(): readonly TargetName[] {
   const { values } = parseArgs({
     options: {

@@ -7,11 +7,11 @@ import type { Dashboard, Panel } from "@grafana/schema";
 /** A diagram: its title, the unit of its values, and its queries with the name of each line. */
 type Diagram = readonly [title: string, unit: string, ...queries: (readonly [string, string])[]];
 
-/** The nodes that are chosen at the top of the dashboard. */
+/** The label selector for the nodes that the user selects at the top of the dashboard. */
 const NODES = 'instance=~"$node"';
 const rate = (metric: string, filter = ""): string =>
   `rate(${metric}{${NODES}${filter}}[$__rate_interval])`;
-/** The time below which a share of all measured times is. */
+/** The PromQL expression for a quantile of a latency histogram. */
 const quantile = (share: number, metric: string, filter = ""): string =>
   `histogram_quantile(${share}, sum by (le) (${rate(`${metric}_bucket`, filter)}))`;
 const WRITES = ', route=~".*produce.*"';

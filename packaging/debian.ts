@@ -16,7 +16,7 @@ const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 /**
  * Creates `ayder_VERSION_ARCHITECTURE.deb` in a directory.
  * @param options.executable The program to package. It needs glibc.
- * @param options.effort Of the compression, from 0 to 9. Tests use 0.
+ * @param options.effort Compression level, from 0 to 9. Tests use 0.
  * @returns The path of the package.
  */
 export async function createDebianPackage(options: {
@@ -64,7 +64,7 @@ export async function createDebianPackage(options: {
     await $`sh -c "find usr -type f | sort | xargs -d '\n' md5sum >DEBIAN/md5sums"`.cwd(root);
 
     const path = join(directory, `ayder_${version}_${architecture}.deb`);
-    // With the time of the commit, the same commit gives the same package.
+    // Using the commit time for all timestamps makes the package reproducible.
     const env = { ...process.env, SOURCE_DATE_EPOCH: String(changedAt.getTime() / 1000) };
     await $`dpkg-deb --root-owner-group -Zxz -z${effort} --build ${root} ${path}`.env(env).quiet();
     return path;
@@ -73,7 +73,7 @@ export async function createDebianPackage(options: {
   }
 }
 
-/** What a command of the program prints. */
+/** Runs an `ayder` command and returns its output. */
 const ask = (...words: readonly string[]): Promise<string> =>
   $`${process.execPath} ${join(ROOT, "src/main.ts")} ${words}`.text();
 
@@ -100,7 +100,7 @@ Description: durable event log over HTTP
  Every HTTP client can use it, for example curl.
 `;
 
-/** Debian's form of a changelog, which has no room for the real one. */
+/** A minimal changelog in Debian's format. It refers to the release notes for the list of changes. */
 const changelog = (version: string, changedAt: Date): string =>
   `ayder (${version}) unstable; urgency=medium
 

@@ -21,7 +21,7 @@ target() {
   aarch64 | arm64) architecture=arm64 ;;
   *) fail "there is no executable for the architecture $(uname -m)" ;;
   esac
-  # Only glibc knows this variable. A file of musl says little: glibc systems can have one, too.
+  # Only glibc knows this variable. Looking for musl's files is unreliable: glibc systems can have them, too.
   if getconf GNU_LIBC_VERSION >/dev/null 2>&1; then
     echo "linux-$architecture"
   elif ls /lib/ld-musl-* >/dev/null 2>&1; then
@@ -55,7 +55,7 @@ main() {
   name=ayder-$(target)
 
   mkdir -p "$directory" || fail "$directory cannot be created"
-  # On the same file system as the program, so that it is replaced in one step, also while it runs.
+  # Download to the program's file system, so that a rename replaces the program atomically, even while it runs.
   work=$(mktemp -d "$directory/.ayder.XXXXXX") || fail "$directory is not writable"
   trap 'rm -rf "$work"' EXIT
   trap 'exit 130' INT TERM
@@ -80,5 +80,5 @@ main() {
   esac
 }
 
-# At the end, so that a script whose download broke off does nothing.
+# Called on the last line, so that a partly downloaded script does nothing.
 main "$@"

@@ -38,5 +38,5 @@ prints the first page of the documentation. A running node shows all pages at ht
 `;
 }
 
-/** Text without characters that have a meaning in troff. */
+/** Escapes the characters that have a meaning in troff. */
 const plain = (text: string): string => text.replaceAll("\\", "\\e").replaceAll("-", "\\-");

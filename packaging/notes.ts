@@ -1,6 +1,6 @@
 // The notes of a release: how to install it, and its part of the changelog.
 
-/** The notes of a version. Changes that have no version yet belong to the next one. @throws Error when there are none. */
+/** The release notes of a version. Unreleased changes belong to the next version. @throws Error if it has no changes. */
 export function notesOf(changelog: string, version: string): string {
   const sections = changelog.split(/^## /m).slice(1);
   const section =
@@ -9,7 +9,7 @@ export function notesOf(changelog: string, version: string): string {
   if (section === undefined) throw new Error(`CHANGELOG.md has no changes for ${version}`);
   const changes = section
     .slice(section.indexOf("\n"))
-    // Relative links lead nowhere from a release.
+    // Relative links do not work on a release page: keep only their text.
     .replace(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1")
     .trim();
   return `# Ayder ${version}

@@ -86,7 +86,7 @@ export interface DiskFile {
 
 /** The result of an `append` or a job. */
 export interface DiskCompletion {
-  /** The token that was given with it. */
+  /** The token that the caller passed to `append` or `run`. */
   readonly token: number;
   /** Why the operation failed; undefined if it is durable. After an error, any part of the bytes may have been written. */
   readonly error: FileError | undefined;

@@ -3,26 +3,26 @@
 
 import type { ChainEnd } from "./format/segment.ts";
 
-/** Writes the index and the delta of one sealed segment. */
+/** Writes the index and the state delta of one sealed segment. */
 export interface DeriveJob {
   readonly kind: "derive_segment";
   readonly sequence: number;
   readonly salt: number;
   readonly clusterId: string;
   readonly validBytes: number;
-  /** The last entry of the segment before. */
+  /** The last entry of the previous segment. */
   readonly chain: ChainEnd;
   /** The last index of the segment. If the entries end elsewhere, it is damaged. */
   readonly lastIndex: number;
 }
 
-/** Merges a base and the deltas after it into a new base. */
+/** Merges a base snapshot and the deltas after it into a new base. */
 export interface MergeJob {
   readonly kind: "merge_base";
   readonly sequence: number;
   readonly clusterId: string;
   readonly baseSequence: number | undefined;
-  /** Sequence numbers of the segments whose deltas are merged, oldest first. */
+  /** Sequence numbers of the segments whose state deltas are merged, oldest first. */
   readonly deltaSequences: readonly number[];
 }
 
@@ -42,7 +42,7 @@ export interface ArchiveSource {
 export interface PlanArchiveJob {
   readonly kind: "plan_archive";
   readonly source: ArchiveSource;
-  /** Pairs of partition key and floor. Records of all other partitions are dead. */
+  /** Pairs of partition key and start offset. Records of all other partitions are dead. */
   readonly floors: Float64Array;
 }
 
@@ -58,9 +58,9 @@ export interface WriteArchiveJob {
   readonly clusterId: string;
   /** Bytes of the whole archive. */
   readonly bytes: number;
-  /** Position of this part. For the first one, the file is created. */
+  /** Position in the archive at which this job writes. The first job creates the file. */
   readonly position: number;
-  /** Chunks in the order of the archive. Before the fields of each is the position of its source in `sources`. */
+  /** The chunks to copy, in archive order: for each, the position of its file in `sources`, then its fields. */
   readonly chunks: Float64Array;
   readonly sources: readonly ArchiveSource[];
 }
@@ -109,7 +109,7 @@ export type DiskJob =
   | (Omit<DeriveJob, "kind"> & { readonly kind: "verify_segment" })
   /** Reads a whole archive, and fails if it is damaged. */
   | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
-  /** Reads a whole base, and fails if it is damaged. */
+  /** Reads a whole base snapshot, and fails if it is damaged. */
   | { readonly kind: "verify_base"; readonly name: string }
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
@@ -124,7 +124,7 @@ export type DiskJob =
 /** The result of a job. */
 export interface JobResult {
   readonly freeBytes?: number;
-  /** Result of `free_bytes`: the files are no longer in the directory, although some may still be open. */
+  /** Result of `free_bytes`: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */
   readonly isGone?: boolean;
   /** Result of `merge_base`. */
   readonly base?: { readonly bytes: number; readonly lastIndex: number };

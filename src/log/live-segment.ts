@@ -24,7 +24,7 @@ export interface LiveSegment {
   firstIndex: number;
   /** The last entry before this segment. */
   readonly previous: ChainEnd;
-  /** The last entry in it; equal to `previous` while it has none. */
+  /** The last entry in the segment; equal to `previous` while the segment is empty. */
   chain: ChainEnd;
   /** Position of the next write; the valid length once the segment is sealed. */
   position: number;
@@ -48,7 +48,7 @@ export interface EntryPoint {
   readonly position: number;
 }
 
-/** Distance between entry points, in bytes. */
+/** Distance in bytes between the entries whose positions a segment keeps in memory. */
 const ENTRY_POINT_SPACING_BYTES = 128 * 1024;
 
 /** Notes an entry at `position`. Entries must come in log order. */
@@ -60,7 +60,7 @@ export function noteEntry(segment: LiveSegment, entry: EntryHeader, position: nu
     entryPoints.push({ index: entry.index, position });
 }
 
-/** Ends a segment after the entry `end`. Reads the entries after it, which its index must forget. */
+/** Truncates a segment after the entry `end`. Reads the later entries, to remove them from the segment's index. */
 export function shortenSegment(files: Files, segment: LiveSegment, end: ChainEnd): void {
   if (segment.chain.index === end.index) return;
   const { index, sequence, terms, entryPoints } = segment;
@@ -164,8 +164,8 @@ export const archiveOf = (segment: LiveSegment): ArchiveFile => ({
 });
 
 /**
- * The entry before a segment: `previous` if that is adjacent, else what the segment's description says of the one that is
- * gone.
+ * The entry that precedes a segment: `previous` if it is adjacent. Otherwise the previous segment was deleted, and the entry is
+ * taken from the manifest's description of `segment`.
  */
 export const chainBefore = (segment: SealedSegment, previous: ChainEnd): ChainEnd =>
   segment.firstIndex === previous.index + 1

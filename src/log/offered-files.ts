@@ -10,7 +10,7 @@ export interface OfferedSegment extends SealedSegment {
   readonly salt: number;
 }
 
-/** The files that contain everything up to an index. */
+/** The immutable files that contain the log and the state up to an index: the snapshot for a peer or a backup. */
 export interface OfferedFiles {
   readonly index: number;
   readonly term: number;
@@ -18,7 +18,7 @@ export interface OfferedFiles {
   readonly segments: readonly OfferedSegment[];
   /** The archives, in log order. */
   readonly archives: readonly ArchiveFile[];
-  /** The compaction point. The base includes at least all entries up to it. */
+  /** The compaction point. The base snapshot includes at least all entries up to it. */
   readonly compacted: ChainEnd | null;
   readonly base: {
     readonly sequence: number;
@@ -27,14 +27,14 @@ export interface OfferedFiles {
   } | null;
 }
 
-/** One file of an offer. Files are numbered: the segments in order, then the archives, then the base. */
+/** One file of a snapshot. Files are numbered: the segments in order, then the archives, then the base. */
 export interface OfferedFile {
   readonly name: string;
   readonly kind: FileKind;
   readonly bytes: number;
 }
 
-/** The files of an offer, with their names on the offering node. */
+/** The files of an offered snapshot, with their names on the sending node. */
 export const filesOf = (offer: OfferedFiles): readonly OfferedFile[] => [
   ...offer.segments.map(({ sequence, validBytes }) => ({
     name: fileName(sequence, "log"),

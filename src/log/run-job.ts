@@ -1,4 +1,4 @@
-// Runs jobs. Every job can be interrupted after any file operation, and run again after a restart.
+// Runs the log's background jobs. Each can be interrupted after any file operation, and run again after a restart.
 
 import { assertNever } from "../lib/assert.ts";
 import type { Files } from "./disk.ts";

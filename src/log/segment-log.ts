@@ -1,5 +1,5 @@
-// The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is full, and background
-// work that writes indexes and deltas and merges them. The caller submits writes, and passes every completion of the disk to
+// The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is full, and background work
+// that writes indexes and state deltas and merges them. The caller submits writes, and passes every completion of the disk to
 // `completed`.
 
 import { assert } from "../lib/assert.ts";
@@ -47,7 +47,7 @@ import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
 /** Consecutive entries in a slab, with room for their write frame before them. */
 export interface SealedWrite {
   readonly slab: Slab;
-  /** Where the write frame begins. */
+  /** Position in the buffer `slab` at which the write's frame header begins. */
   readonly start: number;
   readonly end: number;
   readonly entryCount: number;
@@ -58,7 +58,7 @@ export interface SealedWrite {
 }
 
 const APPEND_TOKEN = 0;
-/** The offer of a log that has no complete files yet. */
+/** The empty snapshot of a log that has no immutable files yet. */
 const NOTHING_OFFERED: OfferedFiles = {
   index: 0,
   term: 0,
@@ -76,7 +76,7 @@ export class SegmentLog {
   readonly entries: EntryReader;
   /** Counters as plain numbers, which the metrics read. */
   readonly probe = {
-    /** Writes submitted, each with one sync. */
+    /** Number of writes submitted to the disk, each with one fsync. */
     writes: 0,
     writtenBytes: 0,
     entries: 0,
@@ -104,10 +104,10 @@ export class SegmentLog {
   /** The `syncedIndex` and `commitIndex` of the newest write frame on disk. */
   #framedIndex: number;
   #framedCommitIndex = 0;
-  /** Entries after this one are to be dropped. Set until the write in flight has ended and the manifest states the new end. */
+  /** The last entry that a pending truncation keeps. Set until the write in flight ends and the manifest has the new end. */
   #cutTo: ChainEnd | undefined;
   #isCutting = false;
-  /** The newest segment takes no more writes, although it has room. */
+  /** Whether the newest segment was sealed early: it takes no more writes, although it has room. */
   #isSealed = false;
   /** The last entry of the log when it has no segment left. */
   #end: ChainEnd = CHAIN_START;
@@ -141,7 +141,7 @@ export class SegmentLog {
     this.#upkeep.onDamage = this.reader.onDamage;
     this.entries.onDamage = this.reader.onDamage;
     this.#upkeep.onReclaimed = (olds) => this.#reclaimed(olds);
-    // For a log without entries that begins after a compaction point.
+    // A log without entries ends at its compaction point.
     this.#end = recovered.compacted;
   }
 
@@ -244,7 +244,7 @@ export class SegmentLog {
     if ((this.#isSealed || !this.#hasRoom(bytes)) && !this.#roll(commitIndex)) return false;
     const { active } = this.segments;
     const file = this.#file;
-    assert(file !== undefined, "The active segment is open");
+    assert(file !== undefined, "The active segment must be open");
     assert(this.#hasRoom(bytes), `A write of ${bytes} bytes fits a prepared segment`);
     assert(
       write.firstIndex === active.chain.index + 1,
@@ -366,8 +366,8 @@ export class SegmentLog {
   }
 
   /**
-   * Drops every entry after `end`. They were never committed, so no client got an acknowledgement, and indexes and deltas on
-   * disk do not contain them. Nothing can be appended until the manifest states the new end.
+   * Drops every entry after `end`. They were never committed, so no client got an acknowledgement, and indexes and state deltas
+   * on disk do not contain them. Nothing can be appended until the manifest states the new end.
    */
   cut(end: ChainEnd): void {
     if (end.index >= (this.#cutTo ?? this.placedEnd).index) return;
@@ -387,7 +387,7 @@ export class SegmentLog {
     this.reader.forget();
     this.entries.forget();
     const dropped: LiveSegment[] = [];
-    // A segment without entries loses none, and the manifest may already be about to name it.
+    // Keep an empty segment at the new end: it loses no entries, and a pending manifest write may already list it.
     const isBehind = ({ firstIndex, chain }: LiveSegment): boolean =>
       firstIndex > end.index && chain.index > end.index;
     while (this.segments.hasActive && isBehind(this.segments.active))
@@ -412,7 +412,7 @@ export class SegmentLog {
     this.#upkeep.saveMeta(meta);
   }
 
-  /** Starts background work that is due. @param appliedIndex Indexes and deltas are written only for applied segments. */
+  /** Starts background work that is due. @param appliedIndex Indexes and state deltas are written only for applied segments. */
   maintain(appliedIndex: number): void {
     this.#upkeep.maintain(appliedIndex, this.#syncedIndex);
   }
@@ -442,12 +442,12 @@ export class SegmentLog {
     this.#upkeep.manifest.condemn(message);
   }
 
-  /** Verifies the next sealed segment, or the base, in the background. */
+  /** Verifies the next sealed segment, or the base snapshot, in the background. */
   scrub(): void {
     this.#upkeep.scrubber.next();
   }
 
-  /** Verifies the base in the background, because another node could not use it. */
+  /** Verifies the base snapshot in the background, because another node could not use it. */
   scrubBase(): void {
     this.#upkeep.scrubber.base();
   }
@@ -468,8 +468,8 @@ export class SegmentLog {
   }
 
   /**
-   * Whether it is enough to repair the records of a damaged segment, without its other entries: the base already includes
-   * all that the segment changed in the state.
+   * Whether it is enough to repair the records of a damaged segment, without its other entries: the base snapshot already
+   * includes all that the segment changed in the state.
    */
   mayKeepRecordsAlone(damaged: LiveSegment): boolean {
     const mayRepair = this.mayRepair(damaged) && !damaged.isRepairing;
@@ -484,7 +484,7 @@ export class SegmentLog {
     this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: no peer has its entries`);
   }
 
-  /** Asks for a new base that includes as many entries as possible. */
+  /** Asks for a new base snapshot that includes as many entries as possible. */
   wantBase(): void {
     this.#upkeep.reclaimer.wantsBase = true;
   }
@@ -515,7 +515,7 @@ export class SegmentLog {
     });
   }
 
-  /** The files from which another node can be filled; undefined if there are none yet. */
+  /** The files from which another node can be re-synced; undefined if there are none yet. */
   offer(): OfferedFiles | undefined {
     return this.#upkeep.offer();
   }
@@ -536,7 +536,7 @@ export class SegmentLog {
     return { offer, open };
   }
 
-  /** Begins to receive a new set of files beside this log. */
+  /** Begins to receive a snapshot from a peer. Its files are stored next to those of this log. */
   receive(offer: OfferedFiles, begun: () => void): IncomingFiles {
     return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun);
   }

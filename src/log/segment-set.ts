@@ -16,7 +16,7 @@ interface PartitionSegments {
 export class SegmentSet {
   readonly #segments: LiveSegment[] = [];
   readonly #partitions = new Map<number, PartitionSegments>();
-  /** The compaction point. The log has every entry after it; of entries up to it only records are left. */
+  /** The last compacted entry. The log has every later entry. Of the compacted entries, only records remain. */
   compacted: ChainEnd = CHAIN_START;
   /** Changes whenever records move to another file. */
   generation = 0;
@@ -47,7 +47,7 @@ export class SegmentSet {
     return bytes;
   }
 
-  /** Bytes of the log after the entry `index`, exact to the spacing of entry points. */
+  /** Bytes of the log after the entry `index`. Approximate, because only the positions of some entries are known. */
   bytesBehind(index: number): number {
     const next = Math.max(index, this.compacted.index) + 1;
     if (next > (this.#segments.at(-1)?.chain.index ?? 0)) return 0;
@@ -86,7 +86,7 @@ export class SegmentSet {
   dropNewest(): LiveSegment {
     const dropped = this.#segments.pop();
     this.#sums = undefined;
-    assert(dropped !== undefined, "There is a segment to drop");
+    assert(dropped !== undefined, "There must be a segment to drop");
     for (const [key, held] of this.#partitions) {
       if (held.segments.at(-1) !== dropped) continue;
       held.segments.pop();
@@ -170,7 +170,7 @@ export class SegmentSet {
         found !== undefined &&
         found.firstIndex <= index &&
         index <= found.chain.index,
-      `The log has entry ${index}`,
+      `The log must have entry ${index}`,
     );
     return found;
   }

@@ -3,13 +3,13 @@
 
 /** Limits of the log's background work and of its readers. */
 export interface LogTuning {
-  /** Deltas are merged into a base when they are larger than this, and larger than a quarter of the base. */
+  /** Deltas are merged into a base snapshot when they are larger than this, and larger than a quarter of the base. */
   readonly mergeBytesMin: number;
-  /** With more deltas than this, they are merged whatever their size. */
+  /** With more state deltas than this, they are merged whatever their size. */
   readonly mergeDeltasMax: number;
   /** This many of the newest sealed segments are not reclaimed, so that followers can still read their entries. */
   readonly segmentsKept: number;
-  /** With this many committed segments that have no index yet, writing waits. */
+  /** Writes stall when this many committed segments have no index yet. */
   readonly underivedMax: number;
   /** Bytes of a spare segment that one job fills with zeros. An urgent job waits for one such job at most. */
   readonly prepareJobBytes: number;
@@ -20,7 +20,7 @@ export interface LogTuning {
   readonly reclaimHasteMax: number;
   /** Bytes of records that one step of a reclaiming run moves and syncs. */
   readonly reclaimPieceBytes: number;
-  /** This many adjacent small archives are merged into one, if none of them makes up half of it. */
+  /** This many adjacent small archives are merged into one, if none of them makes up half of their total size. */
   readonly smallArchivesMin: number;
   /** Limit of the files that one reclaiming run reads. Their space is freed before the next run begins. */
   readonly reclaimSourcesMax: number;
@@ -35,10 +35,10 @@ export interface LogTuning {
    * `dividedChunksMax` chunks.
    */
   readonly chunkBlockBytes: number;
-  /** Buffers of reads that are kept for later reads. */
+  /** Number of read buffers that are kept for reuse. */
   readonly readBuffersKept: number;
   readonly dividedChunksMax: number;
-  /** Files that stay open although no read uses them. */
+  /** Maximum number of files that stay open while no read uses them. */
   readonly idleFilesMax: number;
   /**
    * When a retention pass reads a range of the log, the range counts for at least this many bytes, because finding it takes
@@ -48,7 +48,7 @@ export interface LogTuning {
   /** Bytes that a read of entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
   readonly entryPieceBytes: number;
   readonly entryPiecesKept: number;
-  /** Positions in the log that are remembered, so that followers continue reading there without a search. */
+  /** Maximum number of cached log positions, from which reads for followers continue without a search. */
   readonly entryPlacesMax: number;
 }
 
@@ -74,7 +74,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   dividedChunksMax: 1000,
   idleFilesMax: 64,
   walkedStretchBytesMin: 4096,
-  // A span of 1 MiB, and the write frames between its entries.
+  // Room for 1 MiB of entries, plus the write frames between them.
   entryPieceBytes: (1 << 20) + (64 << 10),
   entryPiecesKept: 4,
   entryPlacesMax: 16,

@@ -31,11 +31,11 @@ import { tablesOf } from "./tables.ts";
 export interface BackupOptions {
   /** Files that earlier backups contain, so that this one does not have to repeat them. */
   readonly held?: HeldFiles | undefined;
-  /** Whether the backup may contain damaged files. It then includes indexes and deltas. */
+  /** Whether the backup may contain damaged files. It then includes indexes and state deltas. */
   readonly skipsDamage?: boolean;
 }
 
-/** Reads a directory piece by piece, as the stream of a backup. Returns the head. Throws `FatalError`, `FileError`. */
+/** Reads a directory piece by piece, as the stream of a backup. Returns the backup's header. Throws `FatalError`, `FileError`. */
 export function* backupOf(
   files: Files,
   { held, skipsDamage = false }: BackupOptions,
@@ -84,7 +84,7 @@ function headOf(files: Files): BackupHead {
   for (const segment of manifest.segments) {
     const { sequence, firstIndex, validBytes, isDerived } = segment;
     const { salt } = headerOf(files, sequence);
-    // From the first segment without an index on, all segments count as open.
+    // The first segment without an index, and all later ones, are backed up as open (still being written).
     if (isDerived && open.length === 0) {
       segments.push({ ...segment, salt });
       if (segment.lastIndex > index) ({ lastIndex: index, lastTerm: term } = segment);
@@ -116,7 +116,7 @@ function headOf(files: Files): BackupHead {
   const { archives, base } = manifest;
   return {
     format: meta.format,
-    // The data is from that time, even if the node was stopped long ago.
+    // The backup is dated by its last log entry, because the node may have been stopped long ago.
     createdMs: end.timestampMs,
     nodeId: meta.nodeId,
     clusterId: meta.clusterId,

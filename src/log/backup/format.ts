@@ -25,19 +25,19 @@ export interface OpenPart {
 export interface BackupMark {
   /** The time whose state the backup contains. */
   readonly createdMs: number;
-  /** The checksum in its end mark, which covers the whole stream. */
+  /** The checksum in the backup's end mark, which covers the whole stream. */
   readonly checksum: number;
-  /** Bytes of the parts that it contains itself. */
+  /** Total size of the files stored in this backup, excluding those that it takes from earlier backups. */
   readonly bytes: number;
 }
 
 /** An earlier backup that contains parts of a later one. */
 export interface EarlierBackup extends BackupMark {
-  /** Positions of these parts in the later backup. */
+  /** Positions, in the later backup's list of files, of the files that the earlier backup contains. */
   readonly parts: readonly number[];
 }
 
-/** The head of a backup. */
+/** The header of a backup: where the backup comes from, and which files it consists of. */
 export interface BackupHead {
   readonly format: number;
   /**
@@ -48,20 +48,20 @@ export interface BackupHead {
   readonly nodeId: string;
   readonly clusterId: string;
   /**
-   * The incarnation of the data directory. Within one, no two complete files have the same sequence number and size. Empty
-   * in backups of version 0.1.0.
+   * The incarnation of the data directory. Within one incarnation, no two complete files have the same sequence number and size.
+   * Empty in backups of version 0.1.0.
    */
   readonly incarnation: string;
-  /** Epoch of the membership at that time. */
+  /** Epoch (version number) of the cluster membership at the time of the backup. */
   readonly epoch: number;
   /** The last entry that the backup contains. */
   readonly applied: ChainEnd;
-  /** Hash of the state at that entry; null if the state was too large to compute it during the backup. */
+  /** Hash of the state at the entry `applied`; null if the state was too large to hash during the backup. */
   readonly stateHash: string | null;
-  /** The complete files. */
+  /** The immutable files of the log: sealed segments, archives and the base snapshot. */
   readonly offer: OfferedFiles;
   /**
-   * Indexes and deltas of the complete files, if some of those may be damaged: with them, the intact part of a damaged file
+   * Indexes and state deltas of the complete files, if some of those may be damaged: with them, the intact part of a damaged file
    * can be read. Empty in a backup that does not allow damage.
    */
   readonly tables: readonly OfferedFile[];
@@ -86,13 +86,13 @@ export const partsOf = ({
   })),
 ];
 
-/** A part that the backup contains itself. */
+/** A file that is stored in this backup, not in an earlier one. */
 export interface OwnPart extends OfferedFile {
   /** Position of this part among all parts of the backup. */
   readonly part: number;
 }
 
-/** The parts that the backup contains itself, in order. */
+/** The files that are stored in this backup and not in an earlier one, in order. */
 export function ownParts(head: BackupHead): readonly OwnPart[] {
   const elsewhere = new Set(head.earlier.flatMap(({ parts }) => parts));
   return partsOf(head).flatMap((file, part) => (elsewhere.has(part) ? [] : { ...file, part }));
@@ -108,11 +108,11 @@ const PIECE_MAGIC = 0x43_45_49_50; // "PIEC"
 const END_MAGIC = 0x45_4e_4f_44; // "DONE"
 const HEAD_BYTES = 24;
 const FRAME_BYTES = 32;
-/** Bytes of the end mark, the last of every backup. */
+/** Size of the end mark, the trailer that closes every backup. */
 export const END_MARK_BYTES = FRAME_BYTES;
-/** Limit of the head's text in bytes, enough for a list of 100,000 files. */
+/** Maximum size of the JSON text in a backup's header, enough for a list of 100,000 files. */
 const HEAD_TEXT_BYTES_MAX = 64 << 20;
-/** Limit of one piece in bytes. */
+/** Maximum size of a piece: the unit in which a backup streams and checksums its files. */
 export const BACKUP_PIECE_BYTES = 256 << 10;
 
 /** Writes a backup. Its methods must be called in the order of the stream. */
@@ -121,7 +121,7 @@ export class BackupWriter {
   #pieces = 0;
   #bytes = 0;
 
-  /** The beginning of the stream. */
+  /** Encodes the header, with which the backup stream begins. */
   head(head: BackupHead): Uint8Array {
     const text = encodeText(JSON.stringify(head));
     assert(text.length <= HEAD_TEXT_BYTES_MAX, "The list of parts fits its limit");
@@ -139,7 +139,7 @@ export class BackupWriter {
     return bytes;
   }
 
-  /** Encodes one piece of a part. Copies the data. */
+  /** Encodes one piece of the file with the number `part`. Copies the data. */
   piece(part: number, position: number, data: Uint8Array): Uint8Array {
     assert(
       data.length > 0 && data.length <= BACKUP_PIECE_BYTES,
@@ -158,7 +158,7 @@ export class BackupWriter {
     return this.#seal(bytes, view);
   }
 
-  /** The end of the stream. */
+  /** Encodes the end mark, which closes the backup stream. */
   end(): Uint8Array {
     const bytes = new Uint8Array(FRAME_BYTES);
     const view = viewOf(bytes);
@@ -196,19 +196,19 @@ export class BackupParser {
   readonly #name: string;
   #buffer = new Uint8Array(FRAME_BYTES + BACKUP_PIECE_BYTES);
   #filled = 0;
-  /** Number of bytes that the current step needs. */
+  /** Number of bytes that the parser needs for its current step. */
   #need = HEAD_BYTES;
   #step: (bytes: Uint8Array, view: DataView) => void = (bytes, view) => this.#prefix(bytes, view);
   #checksum = 0;
   #pieces = 0;
   #bytes = 0;
-  /** The parts that the stream contains. */
+  /** The files that the backup stream contains. */
   #parts: readonly OwnPart[] = [];
-  /** Number of parts that were read completely. */
+  /** Number of the backup's files that were read completely. */
   #whole = 0;
   #position = 0;
   #isComplete = false;
-  /** Position of the current step in the stream. */
+  /** Position in the backup stream at which the parser's current step begins. */
   position = 0;
 
   /** @param name Name of the backup in error messages. */
@@ -329,14 +329,14 @@ export class BackupParser {
   }
 }
 
-/** Decodes a head; undefined if it is not valid. */
+/** Decodes the JSON header of a backup; undefined if it is not valid. */
 function headOf(text: string): BackupHead | undefined {
   try {
-    // Heads of version 0.1.0 do not have these fields.
+    // Backups of version 0.1.0 do not have these fields.
     const added = { incarnation: "", earlier: [], tables: [] };
     return checkedHead({ ...added, ...(JSON.parse(text) as BackupHead) });
   } catch {
-    // The checksum matched, so the text was not damaged but written like this.
+    // The checksum matched, so the header was already invalid when it was written.
     return undefined;
   }
 }
@@ -385,7 +385,7 @@ function checkedHead(head: BackupHead): BackupHead | undefined {
     ...filesOf({ ...offer, base: offer.base ?? null }).map(({ bytes }) => bytes),
   ];
   if (!numbers.every((value) => Number.isSafeInteger(value) && value >= 0)) return undefined;
-  // Open segments have changed since. Only complete files may be in earlier backups, and each in only one.
+  // Only immutable files may be in earlier backups, and each in only one. Open segments change between backups.
   const elsewhere = earlier.flatMap(({ parts }) => parts);
   const complete = filesOf(offer);
   if (new Set(elsewhere).size < elsewhere.length || !elsewhere.every((part) => part in complete))
@@ -396,6 +396,6 @@ function checkedHead(head: BackupHead): BackupHead | undefined {
     parseFileName(name)?.kind === kind &&
     sequences.has(parseFileName(name)?.sequence);
   if (!tables.every(isTable)) return undefined;
-  // A part without bytes would have no piece, so it would never be complete.
+  // An empty file would have no piece in the stream, so the parser would never finish it.
   return partsOf(head).every(({ bytes }) => bytes > 0) ? head : undefined;
 }

@@ -6,10 +6,10 @@ import { type BackupHead, type BackupMark, ownParts } from "./format.ts";
 
 /** Complete files that earlier backups contain. */
 export interface HeldFiles {
-  /** The incarnation of the data directory that all of them are from. */
+  /** The incarnation (unique id) of the data directory that all the earlier backups were made from. */
   readonly incarnation: string;
   readonly backups: readonly (BackupMark & {
-    /** Files, identified as by `labelsOf`. */
+    /** The files in the backup, by the labels that `labelsOf` gives them. */
     readonly files: readonly string[];
   })[];
 }

@@ -27,7 +27,7 @@ export interface StoredBackup {
 /** Finds an earlier backup. Throws `FileError` if it does not exist. */
 export type FindBackup = (mark: BackupMark) => StoredBackup;
 
-/** Called with the parts of a backup, whether they are in it or in earlier ones. */
+/** Receives the files of a backup, including those that are stored in earlier backups. */
 export interface PartsVisitor {
   /** Receives the head of the backup, before anything else. */
   head(head: BackupHead): void;
@@ -100,7 +100,7 @@ export function readParts(
   return known;
 }
 
-/** Passes on the parts of an earlier backup that a later one refers to, with their positions in the later one. */
+/** Returns a visitor for an earlier backup. It forwards the files that a later backup refers to, numbered as in the later one. */
 function partsFor(
   later: BackupHead,
   { parts }: EarlierBackup,

@@ -1,5 +1,5 @@
 // Creates a data directory from a backup, for a new single-node cluster with a new id and no earlier votes. Everything that
-// contains the cluster id is written again. Indexes and deltas are made again, which verifies all files. `meta.json` is
+// contains the cluster id is written again. Indexes and state deltas are made again, which verifies all files. `meta.json` is
 // written last, so an incomplete directory cannot be started.
 
 import { assert } from "../../lib/assert.ts";
@@ -27,7 +27,7 @@ import { replaceFile, runJob } from "../run-job.ts";
 import { deriveSegment } from "../state/derive.ts";
 import type { BackupHead, BackupVisitor } from "./format.ts";
 
-/** Position of the cluster id in the header of a base or delta, and of the checksum over the header. */
+/** Position of the cluster id in the header of a base snapshot or delta, and of the checksum over the header. */
 const STATE_CLUSTER_AT = 24;
 const STATE_CHECKSUM_AT = 92;
 
@@ -45,9 +45,9 @@ export class Restore implements BackupVisitor {
   readonly #clusterId: string;
   #head: BackupHead | undefined;
   #incoming: IncomingFiles | undefined;
-  /** The index or delta that is being received. */
+  /** The index or state delta that is being received. */
   #table: Uint8Array[] = [];
-  /** Whether a file was damaged on the node. Its index and delta are in the backup, so its intact records can be read. */
+  /** Whether a file was damaged on the node. Its index and state delta are in the backup, so its intact records can be read. */
   isDamaged = false;
   #nextSequence = 1;
   /** Whether the complete files have been written and are in the manifest. */
@@ -99,7 +99,7 @@ export class Restore implements BackupVisitor {
     }
   }
 
-  /** Writes an index or delta with the sequence number that its file has here. A damaged one is left out. */
+  /** Writes an index or state delta under the new sequence number of its data file. Skips a damaged one. */
   #takeTable(incoming: IncomingFiles, { name, kind }: OfferedFile): void {
     const bytes = new Uint8Array(Buffer.concat(this.#table));
     const source = sequenceOf(name);
@@ -152,7 +152,7 @@ export class Restore implements BackupVisitor {
         term,
         vote: "",
         commitIndex: index,
-        // Replaces every membership in the log, because those are of another cluster.
+        // Overrides every membership entry in the restored log: those entries describe the old cluster.
         configurationIndex: index,
         membership: { ...aloneAs(nodeId, incarnation), epoch: head.epoch + 1 },
       },
@@ -160,7 +160,7 @@ export class Restore implements BackupVisitor {
     return head;
   }
 
-  /** Ends a segment at the last applied entry, and writes its index and delta. */
+  /** Ends a segment at the last applied entry, and writes its index and state delta. */
   #seal(
     sequence: number,
     salt: number,
@@ -209,7 +209,7 @@ export class Restore implements BackupVisitor {
   #install(): void {
     if (this.#isInstalled) return;
     const incoming = this.#incoming;
-    assert(incoming !== undefined, "A backup has a head");
+    assert(incoming !== undefined, "A backup must have a header");
     this.#isInstalled = true;
     incoming.verify(raise);
     this.#work();
@@ -217,7 +217,7 @@ export class Restore implements BackupVisitor {
   }
 
   get #known(): BackupHead {
-    assert(this.#head !== undefined, "A backup has a head");
+    assert(this.#head !== undefined, "A backup must have a header");
     return this.#head;
   }
 
@@ -245,7 +245,7 @@ export class Restore implements BackupVisitor {
     return own;
   }
 
-  /** The beginning of a base or delta, with the new cluster id; undefined if its header is damaged. */
+  /** The beginning of a base snapshot or delta, with the new cluster id; undefined if its header is damaged. */
   #renamedState(bytes: Uint8Array): Uint8Array | undefined {
     if (bytes.length < STATE_CHECKSUM_AT + 4) return undefined;
     const own = bytes.slice();
@@ -269,7 +269,7 @@ export class Restore implements BackupVisitor {
       run: (job, done) => {
         this.#jobs.push({ job, done });
       },
-      // Incomplete files need no note: a directory whose restore was interrupted is never started.
+      // The manifest need not list incomplete files: a node never starts on a directory whose restore was interrupted.
       noteIncoming: (_sequences, then) => then(),
     };
   }

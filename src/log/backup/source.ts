@@ -14,7 +14,7 @@ import {
 
 /** One backup in progress. */
 export class BackupSource {
-  /** The head of the stream. The hash of the state can be added until the head is read. */
+  /** The header of the backup. The state hash can be added until `next` has returned the header. */
   head: BackupHead;
   readonly #disk: Disk;
   readonly #parts: readonly OwnPart[];
@@ -26,7 +26,7 @@ export class BackupSource {
   #isReading = false;
   #isClosed = false;
   #onClosed: () => void = () => undefined;
-  /** Whether the end mark was returned. */
+  /** Whether `next` has returned the last bytes of the backup. */
   isFinished = false;
 
   /**

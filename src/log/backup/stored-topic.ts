@@ -33,7 +33,7 @@ interface TopicFacts {
 }
 
 interface GroupPlace extends StoredPosition {
-  /** Index of the newest entry that changed it. */
+  /** Index of the newest entry that changed the group's committed offset. */
   readonly index: number;
 }
 
@@ -43,7 +43,7 @@ export class StoredTopic {
   readonly #topics = new Map<number, TopicFacts>();
   /** Committed offsets by topic id, then by partition and group. */
   readonly #groups = new Map<number, Map<string, GroupPlace>>();
-  /** The last index that the base includes. Older commands about groups are ignored. */
+  /** The last index that the base snapshot includes. Older commands about groups are ignored. */
   readonly #baseIndex: number;
   readonly #topicId: number | undefined;
 
@@ -94,7 +94,7 @@ export class StoredTopic {
     return this.#salvage.missing.filter(({ topicId }) => topicId === this.#topicId);
   }
 
-  /** The committed offsets of its groups. */
+  /** The committed offsets of the topic's consumer groups. */
   positions(): readonly StoredPosition[] {
     return [...(this.#groups.get(this.#topicId ?? 0)?.values() ?? [])];
   }

@@ -54,7 +54,7 @@ export function missingIn(files: SalvageableFiles): readonly MissingRecords[] {
   return salvage.missing;
 }
 
-/** The position of a part in a stored backup. */
+/** Where the bytes of one file are in a stored backup. */
 interface PlacedPart {
   readonly bytes: number;
   readonly backup: StoredBackup;

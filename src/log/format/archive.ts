@@ -31,7 +31,7 @@ const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
 const MAGIC_HIGH = 0x48_43_52_41; // "ARCH"
 const HEADER_BYTES = 56;
 
-/** Bytes that a chunk takes in an archive besides its records, with the most padding. */
+/** Overhead in bytes of one chunk of records in an archive, assuming maximum padding. */
 export const KEPT_OVERHEAD_BYTES = ENTRY_HEADER_BYTES + CHUNK_COMMAND_BYTES + 7;
 
 /**

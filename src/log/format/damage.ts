@@ -26,7 +26,7 @@ export function withDamage<T>(act: () => T): T {
  */
 export function writeFailed(act: string, error: FileError): FatalError {
   const message = `${act}: ${error.message}`;
-  // Only the node removes its files, and it does not look for them afterwards.
+  // The node never accesses a file that it has removed, so another program must have removed this one.
   if (error.kind === "not_found")
     return new FatalError(
       "data_unusable",

@@ -14,13 +14,13 @@ export interface SealedSegment {
   readonly lastTerm: number;
   readonly lastChecksum: number;
   readonly lastTimestampMs: number;
-  /** Checksum of the entry before its first one, because the segment before may have been reclaimed. */
+  /** Checksum of the entry that precedes the segment. Stored here because the previous segment may have been deleted. */
   readonly previousChecksum: number;
-  /** The first index of each term in it, as `[index, term]`, oldest first. The first pair is for its first entry. */
+  /** The first index of each term in the segment, as `[index, term]`, oldest first, beginning with its first entry. */
   readonly terms: readonly (readonly [number, number])[];
-  /** Bytes after this position are never read. */
+  /** Length of the segment's valid part. Bytes after it are never read. */
   readonly validBytes: number;
-  /** Whether the segment's index and delta files exist. */
+  /** Whether the segment's index and state delta files exist. */
   readonly isDerived: boolean;
 }
 
@@ -42,7 +42,7 @@ export interface ArchiveFile {
   readonly validBytes: number;
 }
 
-/** The saved state up to an index, sorted. */
+/** The base: a sorted snapshot of the state (topics, groups, keys) up to a log index. */
 export interface BaseFile {
   readonly sequence: number;
   readonly lastIndex: number;
@@ -58,7 +58,7 @@ export interface Manifest {
   readonly segments: readonly SealedSegment[];
   /** The archives (files with the records that compaction kept), in log order. Uncompacted segments may lie between them. */
   readonly archives: readonly ArchiveFile[];
-  /** The last entry that was reclaimed. The log has every entry after it; of those up to it only records are left. */
+  /** The last compacted entry. The log has every later entry. Of the compacted entries, only records remain. */
   readonly compacted: ChainEnd | null;
   /**
    * Files with log entries that are not in `segments` have at least this sequence number. Older ones were dropped with their
@@ -72,7 +72,7 @@ export interface Manifest {
    */
   readonly open: readonly number[];
   readonly base: BaseFile | null;
-  /** Files that are incomplete or no longer needed. A start removes them. */
+  /** Sequence numbers of files that are incomplete or no longer needed. Recovery deletes them. */
   readonly incoming: readonly number[];
   /** Description of damage that was found. A node does not start while it is set. */
   readonly damage: string | null;

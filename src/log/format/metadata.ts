@@ -10,7 +10,7 @@ import { FORMAT_VERSION } from "./files.ts";
 
 /** Names of the metadata files. */
 export const META_FILE = "meta.json";
-/** Exists while the node has moved its data to `quarantine/` and has not re-synced yet. It tells such a node from a new one. */
+/** Marker file of a node that has moved its data to `quarantine/` and has not re-synced. Distinguishes it from a new node. */
 export const SET_ASIDE_FILE = "set-aside";
 export const MANIFEST_FILE = "manifest";
 export const STATE_FILE = "state";
@@ -21,7 +21,7 @@ export interface Meta {
   readonly nodeId: string;
   /** 32 hexadecimal digits; empty until the node belongs to a cluster. */
   readonly clusterId: string;
-  /** 32 hexadecimal digits. A new one is chosen for every empty directory, and whenever acknowledged data is lost. */
+  /** Id of this copy of the data, 32 hex digits. Chosen anew for an empty directory, and when acknowledged data is lost. */
   readonly incarnation: string;
 }
 
@@ -31,7 +31,7 @@ export function encodeChecked(value: unknown): Uint8Array {
   return encodeText(`${text}\n${crc32(encodeText(text)).toString(16).padStart(8, "0")}\n`);
 }
 
-/** Decodes such a text; undefined if the checksum does not match. */
+/** Decodes the output of `encodeChecked`; undefined if the checksum does not match. */
 export function decodeChecked(bytes: Uint8Array): unknown {
   const [text = "", checksum = ""] = decodeText(bytes).split("\n");
   return crc32(encodeText(text)).toString(16).padStart(8, "0") === checksum
@@ -66,12 +66,12 @@ export interface HardState {
    * fit.
    */
   readonly positions?: readonly number[] | undefined;
-  /** `nextSequence` of the newest manifest that was durable then. A manifest with a lower one is an old copy. */
+  /** `nextSequence` of the newest durable manifest when this state was saved. A manifest with a lower value is stale. */
   readonly manifestSequence?: number | undefined;
 }
 
 const STATE_MAGIC = 0x54_41_54_53; // "STAT"
-/** Each slot has its own page, so that an interrupted write damages only one of them. */
+/** Each of the two slots of the `state` file has its own page, so that an interrupted write damages only one of them. */
 export const STATE_SLOT_BYTES = 4096;
 const STATE_TEXT_START = 40;
 
@@ -102,10 +102,10 @@ export function encodeStateSlot(counter: number, state: HardState): Uint8Array {
   return bytes;
 }
 
-/** Position of the slot with this counter. */
+/** Position in the `state` file of the slot for save number `counter`. Saves alternate between two slots. */
 export const stateSlotPosition = (counter: number): number => (counter % 2) * STATE_SLOT_BYTES;
 
-/** The newest readable slot; undefined if both are damaged. */
+/** Reads the Raft state from the newest intact slot of the `state` file; undefined if both slots are damaged. */
 export function readState(
   bytes: Uint8Array,
 ): { readonly counter: number; readonly state: HardState } | undefined {

@@ -23,7 +23,7 @@ const HEADER_BYTES = 48;
 const DIRECTORY_BYTES = 64;
 const POINT_BYTES = 32;
 
-/** Distance between two points of a partition, in bytes of the log. */
+/** Distance between two index points of a partition, in bytes of the log. */
 export const POINT_SPACING_BYTES = 256 * 1024;
 
 /** Limit of partitions per topic. The key of a partition is topic id × this + partition. */
@@ -38,9 +38,9 @@ export interface PartitionRange {
   readonly key: number;
   readonly firstOffset: number;
   readonly nextOffset: number;
-  /** Stored bytes of its records in this segment. */
+  /** Stored bytes of the partition's records in this segment. */
   readonly bytes: number;
-  /** Number of chunks that contain these records. */
+  /** Number of chunks (record batches) that the partition has in this segment. */
   readonly chunks: number;
   readonly firstTimestampMs: number;
   readonly lastTimestampMs: number;
@@ -52,7 +52,7 @@ export interface IndexPoint {
   /** Position of the entry in its segment. */
   readonly position: number;
   readonly timestampMs: number;
-  /** Stored bytes of the partition in this segment before the point. */
+  /** Stored bytes of the partition in this segment before this index point. */
   readonly bytesBefore: number;
 }
 
@@ -72,13 +72,13 @@ export interface SegmentIndex {
   /** Every partition with records in the segment, in no particular order. */
   ranges(): Iterable<PartitionRange>;
   range(key: number): PartitionRange | undefined;
-  /** The last point at or before `offset`; undefined when the partition has no record in the segment. */
+  /** The last index point at or before `offset`; undefined when the partition has no record in the segment. */
   find(key: number, offset: number): IndexPoint | undefined;
-  /** The first point after `offset`; undefined if the partition has none. */
+  /** The first index point after `offset`; undefined if the partition has none. */
   findAfter(key: number, offset: number): IndexPoint | undefined;
-  /** The last point whose time is at most `timestampMs`, or else the first point. */
+  /** The last index point whose time is at most `timestampMs`, or else the first point. */
   findTime(key: number, timestampMs: number): IndexPoint | undefined;
-  /** The last point with at most `bytes` stored bytes of the partition before it, or else the first point. */
+  /** The last index point with at most `bytes` stored bytes of the partition before it, or else the first point. */
   findBytes(key: number, bytes: number): IndexPoint | undefined;
 }
 
@@ -86,7 +86,7 @@ export interface SegmentIndex {
 export class GrowingIndex implements SegmentIndex {
   readonly #ranges = new Map<number, GrowingRange>();
   readonly #cursor = new CommandCursor();
-  /** Position of the newest damage, and of the newest place where no entry can be read. */
+  /** Positions in the segment of the last damage of any kind, and of the last unreadable entry; -1: none. */
   #damagedAt = -1;
   #unreadableAt = -1;
   /** Called when a partition gets its first chunk in the segment. */
@@ -184,7 +184,7 @@ export class GrowingIndex implements SegmentIndex {
     );
     range.points.push({ baseOffset: from, position, timestampMs, bytesBefore: range.bytes });
     range.nextOffset = to;
-    // A range without chunks would count as dead, and would be reclaimed before its offsets are below the floor.
+    // A range without chunks would count as dead, and would be reclaimed before its offsets are below the start offset.
     range.chunks += 1;
   }
 
@@ -385,7 +385,7 @@ export class IndexFile implements SegmentIndex {
       : -1;
   }
 
-  /** The last point whose 64-bit field `field` is at most `wanted`, or else the first point. */
+  /** The last index point whose 64-bit field `field` is at most `wanted`, or else the first point. */
   #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
     const directory = this.#directoryAt(key);
     if (directory < 0) return undefined;

@@ -1,5 +1,5 @@
-// Reads a segment frame by frame and entry by entry, and verifies everything. Used at start, by the job that writes index
-// and delta, and by `ayder inspect`. It only reports what it finds; the callers decide what follows.
+// Reads a segment frame by frame and entry by entry, and verifies everything. Used at start, by the job that writes index and
+// state delta, and by `ayder inspect`. It only reports what it finds; the callers decide what follows.
 
 import { assert } from "../../lib/assert.ts";
 import { isZero, viewOf } from "../../lib/bytes.ts";
@@ -39,7 +39,7 @@ export type EntryVisitor = (
 
 /** The result of a scan. */
 export interface ScanResult {
-  /** Where the valid part ends. */
+  /** Position at which the valid part of the segment ends. */
   readonly position: number;
   /** Position of the last valid write frame; the start of the scan if there is none. */
   readonly lastFrame: number;

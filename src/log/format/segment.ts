@@ -5,7 +5,7 @@ import { align8, getU64, isZero, putU64, viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { FORMAT_VERSION } from "./files.ts";
 
-/** Position of the first write frame. The header has the page before it for itself. */
+/** Position of the first write frame in a segment. The page before it is reserved for the segment header. */
 export const SEGMENT_DATA_START = 4096;
 const SEGMENT_MAGIC_LOW = 0x45_44_59_41; // "AYDE"
 const SEGMENT_MAGIC_HIGH = 0x47_45_53_52; // "RSEG"
@@ -60,7 +60,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   };
 }
 
-/** Bytes of a write frame. */
+/** Size of a write frame, the header that precedes the entries of each disk write. */
 export const FRAME_BYTES = 56;
 const FRAME_MAGIC = 0x4d_41_52_46; // "FRAM"; no multiple of eight, so never the length of an entry.
 
@@ -273,10 +273,10 @@ export interface ChainEnd {
   readonly timestampMs: number;
 }
 
-/** The chain before the first entry. */
+/** The start of the checksum chain: the predecessor of the first log entry. */
 export const CHAIN_START: ChainEnd = { index: 0, term: 0, checksum: 0, timestampMs: 0 };
 
-/** The end of the chain after an entry. */
+/** The end of the log's checksum chain when the given entry is the last one. */
 export const chainOf = ({ index, term, checksum, timestampMs }: EntryHeader): ChainEnd => ({
   index,
   term,

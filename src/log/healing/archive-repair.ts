@@ -52,7 +52,7 @@ export class ArchiveRepair {
     return fileName(this.sequence, "archive");
   }
 
-  /** Creates the file. */
+  /** Creates the file of the replacement archive. */
   begin(done: Done): void {
     this.#host.noteIncoming([this.sequence], () => {
       const bytes = new Uint8Array(SEGMENT_DATA_START);
@@ -63,7 +63,7 @@ export class ArchiveRepair {
 
   /**
    * Adds chunks that a peer has sent for the first missing range.
-   * @param floor The peer's floor of the partition. Records below it are deleted there.
+   * @param floor The peer's start offset of the partition. Records below it are deleted there.
    * @returns False: the chunks are not the requested ones.
    */
   add(kept: Uint8Array, floor: number, done: Done): boolean {

@@ -13,7 +13,7 @@ import { beforeIn, filesOf, type OfferedFile, type OfferedFiles } from "../offer
 
 import { replaceFile } from "../run-job.ts";
 
-/** What this file uses of the running log, or of a restore. */
+/** What `IncomingFiles` needs from its owner, which is the running log or a restore. */
 export interface FileSetHost {
   readonly manifest: Manifest;
   /** Allocates sequence numbers for new files. */
@@ -45,7 +45,7 @@ export class IncomingFiles {
     host.noteIncoming(this.#sequences, begun);
   }
 
-  /** The name of a file of the offer on this node. */
+  /** The local name of an offered file, given its number in the peer's list. */
   nameOf(file: number): string {
     const sequence = this.#sequences[file];
     const offered = this.files[file];
@@ -69,8 +69,8 @@ export class IncomingFiles {
   }
 
   /**
-   * Syncs and verifies all files, and writes the index and delta of each segment. If `done` is called with an error, the set
-   * cannot be used.
+   * Syncs and verifies all files, and writes the index and state delta of each segment. If `done` is called with an error, the
+   * set cannot be used.
    */
   verify(done: (error: FileError | undefined) => void): void {
     const next = (file: number, chain: ChainEnd): void => {
@@ -110,7 +110,7 @@ export class IncomingFiles {
     next(0, CHAIN_START);
   }
 
-  /** Gives up the set and removes its files. */
+  /** Abandons the transfer and deletes the files received so far. */
   discard(): void {
     const names = this.#sequences.flatMap((sequence) =>
       FILE_KINDS.map((kind) => fileName(sequence, kind)),

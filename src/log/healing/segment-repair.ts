@@ -21,7 +21,7 @@ type Done = (error: FileError | undefined) => void;
 export class SegmentRepair {
   /** The damaged segment. */
   readonly damaged: LiveSegment;
-  /** The segment that replaces it. */
+  /** The new segment that replaces the damaged one. */
   readonly fresh: LiveSegment;
   readonly #host: FileSetHost;
   readonly #clusterId: string;
@@ -34,7 +34,7 @@ export class SegmentRepair {
     this.#clusterId = clusterId;
     const [sequence = 0] = host.allocate(1);
     const header = { sequence, salt, fileBytes: damaged.fileBytes, clusterId };
-    // A segment without entries is as long as its first page.
+    // A segment without entries consists of its header page.
     this.#header = new Uint8Array(SEGMENT_DATA_START);
     this.#header.set(encodeSegmentHeader(header));
     this.fresh = freshSegment(header, damaged.previous);
@@ -44,7 +44,7 @@ export class SegmentRepair {
     return fileName(this.fresh.sequence, "log");
   }
 
-  /** Creates the file. */
+  /** Creates the file of the replacement segment. */
   begin(done: Done): void {
     this.#host.noteIncoming([this.fresh.sequence], () => {
       const piece = { name: this.#name, position: 0, bytes: this.#header, isNew: true };
@@ -86,13 +86,13 @@ export class SegmentRepair {
     this.#host.run({ kind: "remove_files", names }, () => undefined);
   }
 
-  /** Whether all entries of the damaged segment are here, which the chain of checksums shows. */
+  /** Whether all entries of the damaged segment have been fetched, as the checksum chain shows. */
   get isComplete(): boolean {
     const { index, checksum } = this.damaged.chain;
     return this.fresh.chain.index === index && this.fresh.chain.checksum === checksum;
   }
 
-  /** Syncs the new segment, verifies all of it, and writes its index and delta. */
+  /** Syncs the new segment, verifies all of it, and writes its index and state delta. */
   verify(done: Done): void {
     const { sequence, salt, position, previous, chain } = this.fresh;
     this.#host.run({ kind: "sync_file", name: this.#name }, (error) => {

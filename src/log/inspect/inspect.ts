@@ -64,7 +64,7 @@ export interface DirectoryReport {
   readonly topics: readonly TopicReport[];
   /** The log has every entry after this index. */
   readonly compactedIndex: number;
-  /** Live and dead bytes in sealed segments and archives, by the floors in base and deltas. */
+  /** Live and dead bytes in sealed segments and archives, by the start offsets in base snapshot and deltas. */
   readonly liveBytes: number;
   readonly deadBytes: number;
   /** Whether something that was durable is damaged or missing. */
@@ -154,12 +154,12 @@ function segmentsOf(
     };
     const size = files.size(name) ?? 0;
     if (isReplaced(name, manifest)) {
-      // The next start moves it to the quarantine. It may be damaged, which can be why it was replaced.
+      // A replaced segment may be damaged. The next start moves it to `quarantine/`.
       segments.push({ ...empty, state: "replaced", fault: undefined });
       continue;
     }
     if (header === "empty" && isZeroFrom(files, name, 0, size)) {
-      // Its preparation is in progress or was interrupted. In the second case the next start removes it.
+      // The segment is being preallocated, or its preallocation was interrupted and the next start deletes it.
       segments.push({ ...empty, state: "half-prepared", fault: undefined });
       continue;
     }
@@ -216,7 +216,7 @@ function segmentsOf(
   return { segments, chain, syncedIndex };
 }
 
-/** Describes the damage to the base and the deltas, from which a start loads the state. */
+/** Describes the damage to the base snapshot and the deltas, from which a start loads the state. */
 function damagedTables(files: Files, { segments, base }: Manifest): readonly string[] {
   const names = segments
     .filter(({ isDerived, lastIndex }) => isDerived && lastIndex > (base?.lastIndex ?? 0))

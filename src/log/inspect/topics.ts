@@ -1,5 +1,5 @@
-// Finds the topics in a data directory. Commands may come in any order and repeatedly, because topic ids are never reused,
-// and offsets and floors only rise.
+// Finds the topics in a data directory. Commands may come in any order and repeatedly, because topic ids are never reused, and
+// start and end offsets only rise.
 
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { FileError, type Files } from "../disk.ts";
@@ -32,7 +32,7 @@ export class TopicTally {
   readonly #cursor = new CommandCursor();
   #isWhole = true;
 
-  /** Reads the base and the deltas. Unreadable ones are skipped. */
+  /** Reads the base snapshot and the deltas. Unreadable ones are skipped. */
   readState(files: Files, manifest: Manifest): void {
     const baseIndex = manifest.base?.lastIndex ?? 0;
     const deltas = manifest.segments.filter(
@@ -109,8 +109,8 @@ export class TopicTally {
   }
 
   /**
-   * The first live offset of each partition; undefined if a base or delta could not be read. Must be called before entries
-   * are added.
+   * The first live offset of each partition; undefined if a base snapshot or delta could not be read. Must be called before
+   * entries are added.
    */
   floors(): ((key: number) => number) | undefined {
     if (!this.#isWhole) return undefined;

@@ -24,7 +24,7 @@ import type { TailBuffer } from "./tail-buffer.ts";
 /** Consecutive entries, in one or more parts of memory. */
 export interface EntrySpan {
   readonly firstIndex: number;
-  /** Lower than `firstIndex` if the span is empty. */
+  /** Index of the last entry; lower than `firstIndex` if the span is empty. */
   lastIndex: number;
   bytes: number;
   readonly slices: { readonly bytes: Uint8Array; readonly start: number; end: number }[];
@@ -54,7 +54,7 @@ export class EntryReader {
   readonly #commands = new CommandCursor();
   readonly #files: OpenFiles;
   readonly #pieces: Uint8Array[] = [];
-  /** Changes whenever remembered positions become invalid. */
+  /** Changes whenever the cached file positions of entries become invalid. */
   #generation = 0;
   /** Positions by index: where earlier reads ended, so that the next read continues there. */
   readonly #places = new Map<number, Place>();
@@ -135,7 +135,7 @@ export class EntryReader {
     this.#places.set(span.lastIndex + 1, place);
   }
 
-  /** Adds entries from memory to the span, and moves `place` behind them. */
+  /** Adds entries from memory to the span, and moves `place` past them. */
   #walkMemory(span: EntrySpan, place: Place, lastIndex: number, bytesMax: number): void {
     while (span.lastIndex < lastIndex && span.bytes < bytesMax) {
       // Segments without entries are skipped.
@@ -149,7 +149,7 @@ export class EntryReader {
       const slab = this.#tail.foundSlab;
       if (slab === undefined) return;
       const { foundAt } = this.#tail;
-      // The slab may still contain entries that were dropped from the segment.
+      // The in-memory buffer may still contain entries that were dropped from the segment.
       const left = place.segment.position - place.position;
       const foundEnd = Math.min(this.#tail.foundEnd, foundAt + left);
       const end = this.#take(span, slab.bytes, slab.view, foundAt, foundEnd, lastIndex, bytesMax);

@@ -1,5 +1,5 @@
-// Finds out how far retention may raise the floors of many partitions. Indexes are enough for whole segments, and for most
-// of the rest. The last part of the log before each new floor is read once for all partitions together, in steps.
+// Finds out how far retention may raise the start offsets of many partitions. Indexes are enough for whole segments, and for most
+// of the rest. The last part of the log before each new start offset is read once for all partitions together, in steps.
 
 import { RecordCursor } from "../../model/record.ts";
 import type { IndexPoint } from "../format/offset-index.ts";
@@ -16,21 +16,21 @@ export interface FloorSearch {
   /** Records with this time or an older one are deleted. -1: none because of their age. */
   readonly olderThanMs: number;
   /**
-   * Records are deleted while the stored bytes below the floor are fewer than this. The newest chunk is kept. 0: none
+   * Records are deleted while the stored bytes below the start offset are fewer than this. The newest chunk is kept. 0: none
    * because of their size.
    */
   readonly dropToBytes: number;
-  /** The floor. At the beginning it is the present one. */
+  /** The new start offset found so far; initially the partition's current start offset. */
   offset: number;
   /** Stored bytes of all records that were ever below `offset`. */
   bytesBelow: number;
   /** When the chunk at `offset` was appended; undefined if the search has not read it. */
   oldestMs: number | undefined;
-  /** Whether that chunk is the newest of the partition. */
+  /** Whether the chunk at `offset` is the newest of the partition. */
   isNewest: boolean;
 }
 
-/** The position of the walk for one partition in one segment. */
+/** How far the search for one partition's new start offset has got in one segment. */
 interface Place {
   readonly search: FloorSearch;
   /** Where the partition's next chunk may be. */
@@ -38,11 +38,11 @@ interface Place {
   /** Chunks from this offset on are counted. Before them the segment has `bytesBefore` bytes of the partition. */
   from: number;
   bytesBefore: number;
-  /** Whether the index was already used to advance the floor. */
+  /** Whether the index was already used to advance the start offset. */
   hasJumped: boolean;
 }
 
-/** One walk over the log for any number of searches. Call `step` until `isDone`. */
+/** One scan of the log that finds the new start offsets of any number of partitions. Call `step` until `isDone`. */
 export class FloorWalk {
   readonly #reader: SegmentReader;
   readonly #segments: SegmentSet;
@@ -73,7 +73,7 @@ export class FloorWalk {
       if (offset >= search.endOffset) return;
       const segment = this.#segments.holding(key, offset);
       const point = segment?.index.find(key, offset);
-      // The floor has risen in the meantime, and the records below it are gone. The next retention pass tries again.
+      // The start offset has risen in the meantime, and the records below it are gone. The next retention pass tries again.
       if (segment === undefined || segment === left || point === undefined) return;
       if (point.baseOffset > offset) return;
       const { baseOffset: from, bytesBefore, position } = point;
@@ -91,8 +91,8 @@ export class FloorWalk {
   }
 
   /**
-   * Advances a floor at the beginning of a chunk as far as the index allows. True: past all records that the segment has of
-   * the partition.
+   * Advances a start offset at the beginning of a chunk as far as the index allows. True: past all records that the segment has
+   * of the partition.
    */
   #leavesSegment(place: Place, segment: LiveSegment): boolean {
     const { search } = place;
@@ -212,7 +212,7 @@ export class FloorWalk {
       const isNewest = next >= search.endOffset;
       const isOld = timestampMs <= search.olderThanMs;
       const isKept = !isOld && (isNewest || search.bytesBelow >= search.dropToBytes);
-      // A gap means that the floor has risen in the meantime. Chunks after the end are not committed.
+      // A gap means that the start offset has risen in the meantime. Chunks after the end are not committed.
       if (isKept || baseOffset > search.offset || next > search.endOffset) {
         if (isKept) search.oldestMs = timestampMs;
         search.isNewest = isKept && isNewest;

@@ -7,7 +7,7 @@ import { type LiveSegment, nameOf } from "../live-segment.ts";
 /** An open file. */
 export interface OpenFile {
   readonly file: DiskFile;
-  /** Reads of the file that have not ended. */
+  /** Number of reads of the file that are in progress. */
   reads: number;
   /** Whether the file was deleted. */
   isGone: boolean;

@@ -1,4 +1,4 @@
-// The memory into which reads from the disk go. Reads use it again, because new memory would have to be cleared each time.
+// A pool of buffers for disk reads. Buffers are reused because new memory would have to be zeroed each time.
 
 import type { Disk } from "../disk.ts";
 import type { LogTuning } from "../tuning.ts";
@@ -8,9 +8,9 @@ export class ReadBuffers {
   readonly #disk: Disk;
   readonly #bytes: number;
   readonly #keptMax: number;
-  /** Size of a buffer as the disk allocates it, which may be a little more. */
+  /** Actual size of a buffer: `disk.allocate` may round the requested size up. */
   #allocated = 0;
-  /** Buffers that results of this turn of the event loop refer to. */
+  /** Buffers that cannot be reused yet: read results of this event-loop turn still refer to them. */
   #retired: Uint8Array[] = [];
   #free: Uint8Array[] = [];
   /** Whether a read has needed a buffer since the last `shrink`. */

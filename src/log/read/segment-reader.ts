@@ -67,11 +67,11 @@ export class SegmentReader {
   /** Where the last read of each partition ended, so that the next one continues without a search. */
   readonly #ends = new Map<number, ReadEnd>();
   readonly #blocks: KnownBlocks;
-  /** Changes whenever remembered positions become invalid. */
+  /** Changes whenever the cached file positions of reads become invalid. */
   #generation = 0;
-  /** The memory of reads from the disk. */
+  /** The pool of buffers for disk reads. */
   readonly buffers: ReadBuffers;
-  /** Bytes of entries that were read since the start. It measures work that one turn of the event loop must limit. */
+  /** Total bytes of entries scanned since startup. Callers use it to limit the work in one event-loop turn. */
   walkedBytes = 0;
   /** Called when damage is found, before the read rejects. Returns whether the segment is being repaired. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
@@ -101,9 +101,9 @@ export class SegmentReader {
 
   /**
    * Reads a range, or its beginning; the caller asks again for the rest. The slices have no gaps, and the first contains the
-   * requested offset. An empty result means that the requested records are below the floor by now, and gone. Slices are
-   * valid until the caller's turn of the event loop ends. Returns directly if the records are in memory; otherwise a
-   * promise, which rejects with `DamagedRecords` if the first requested record is damaged.
+   * requested offset. An empty result means that the requested records are below the start offset by now, and gone. Slices are
+   * valid until the caller's turn of the event loop ends. Returns directly if the records are in memory; otherwise a promise,
+   * which rejects with `DamagedRecords` if the first requested record is damaged.
    */
   read(range: ReadRange): readonly StoredSlice[] | Promise<readonly StoredSlice[]> {
     const walk = this.#begin(range);
@@ -144,7 +144,7 @@ export class SegmentReader {
   ): { readonly segment: LiveSegment; readonly position: number } | undefined {
     const end = this.#ends.get(key);
     if (end !== undefined && offset === end.offset) {
-      // The index may know a later position, behind many records of other partitions.
+      // The index may know a later position, past many records of other partitions.
       const point = end.segment.index.find(key, offset);
       return point !== undefined && point.position > end.position
         ? { segment: end.segment, position: point.position }
@@ -175,7 +175,7 @@ export class SegmentReader {
       const slab = this.#tail.foundSlab;
       assert(slab !== undefined, "A successful find must return a slab");
       const start = this.#tail.foundAt;
-      // The slab may still contain entries that were dropped from the segment.
+      // The in-memory buffer may still contain entries that were dropped from the segment.
       const end = Math.min(this.#tail.foundEnd, start + walk.segment.position - walk.position);
       const walked = this.#walkBytes(walk, slab.bytes, slab.view, start, end, false) - start;
       walk.position += walked;
@@ -238,7 +238,7 @@ export class SegmentReader {
       }
       const onDisk = walk.slices.length;
       if (this.#walkMemory(walk)) break;
-      // The memory of a slab may be reused while the read waits for the disk: return the slices from memory now.
+      // The tail buffer may be reused while the read waits for the disk: return the slices from memory now.
       if (walk.slices.length > onDisk) break;
       const { segment, position } = walk;
       if (open?.segment !== segment) {
@@ -256,7 +256,7 @@ export class SegmentReader {
         if (generation !== this.#generation) continue;
         if (count < 0) {
           if (end - first < 2) this.#damaged(segment, position, "the disk cannot read it");
-          // The first block alone may be readable.
+          // Reading several blocks failed. Retry with only the first block, which may be readable.
           walk.bytes = 1;
           continue;
         }
@@ -420,7 +420,7 @@ export class SegmentReader {
       }
       if (baseOffset + count <= walk.offset || baseOffset >= walk.endOffset) continue;
       if (baseOffset > walk.offset) {
-        // Records between are gone, because the floor rose above them. Slices of one read must not have gaps: end here.
+        // Retention has deleted the records before this chunk. The result of a read must have no gaps, so stop here.
         walk.endOffset = walk.offset;
         return;
       }

@@ -1,5 +1,5 @@
-// Measures how many bytes the stored records of a partition have. The index of a segment knows that for some offsets; between
-// these the records are read.
+// Measures the stored size of a partition's records. A segment's sparse index has the size at some offsets; the records between
+// those offsets are read.
 
 import { RecordCursor } from "../../model/record.ts";
 import { partitionKey } from "../format/offset-index.ts";
@@ -7,8 +7,8 @@ import type { SegmentSet } from "../segment-set.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
 /**
- * Stored bytes of a partition's records in `[from, to)`, exact to the record. Records below `from` are not read, because
- * they may be gone. Undefined: the floor has risen since, and some of the records in the range are gone too.
+ * Stored bytes of a partition's records in `[from, to)`, exact to the record. Records below `from` are not read, because they may
+ * be gone. Undefined: the start offset has risen since, and some of the records in the range are gone too.
  */
 export async function bytesBetween(
   { reader, segments }: { readonly reader: SegmentReader; readonly segments: SegmentSet },
@@ -28,7 +28,7 @@ export async function bytesBetween(
       if (held === undefined || held.nextOffset <= from || held.firstOffset >= to) continue;
       isWhole &&= held.firstOffset <= covered;
       covered = held.nextOffset;
-      // Between its points the index does not know the exact size: these parts are read.
+      // The sparse index has exact sizes only at its points. Records outside them are read to get their size.
       const first = held.firstOffset < from ? segment.index.findAfter(key, from) : undefined;
       const readTo = Math.min(first?.baseOffset ?? held.nextOffset, to);
       const isFromStart = held.firstOffset >= from;

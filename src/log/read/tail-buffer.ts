@@ -8,7 +8,7 @@ import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
 import type { Disk } from "../disk.ts";
 
-/** A part of a slab, and its position in a segment. */
+/** A byte range of a write buffer (slab), and its position in a segment file. */
 interface Extent {
   readonly sequence: number;
   readonly position: number;
@@ -20,16 +20,16 @@ interface Extent {
 export interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Where the next write may begin. */
+  /** Position in the slab at which the next write may begin. */
   used: number;
   /** Number of writes in this slab that are being built, are in flight, or are not applied yet. */
   pins: number;
-  /** The first turn in which no result of a read refers to this slab. */
+  /** The first turn of the replica's loop in which this buffer may be reused: until then, read results refer to it. */
   freeFromTurn: number;
   readonly extents: Extent[];
 }
 
-/** A list of slabs, oldest first. */
+/** The newest part of the log in memory: a list of write buffers (slabs), oldest first. */
 export class TailBuffer {
   readonly #disk: Disk;
   readonly #slabBytes: number;
@@ -123,7 +123,7 @@ export class TailBuffer {
         const extent = slab.extents[j] as Extent;
         const at = extent.start + position - extent.position;
         if (extent.sequence === sequence && at >= extent.start && at < extent.end) {
-          // A tick runs upkeep and then a turn, without running promises between them. So the next turn is too early.
+          // Keep the slab for two turns: a read during a tick gets its result only after the turn that ends the tick.
           slab.freeFromTurn = this.#turn + 2;
           this.foundSlab = slab;
           this.foundAt = at;

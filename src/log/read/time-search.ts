@@ -60,7 +60,7 @@ export class TimeSearch {
   }
 }
 
-/** Where the first segment begins that has a record of the partition with this time or a later one. */
+/** The partition's first offset in the oldest segment that has one of its records with this timestamp or a later one. */
 function firstSegmentOffset(
   segments: SegmentSet,
   { key, startOffset, endOffset }: SearchedRange,

@@ -12,7 +12,7 @@ export interface StoredSlice extends RecordSlice {
 
 /** Receives records of other partitions of the topic that a read passes, so that they need not be read again. */
 export interface PassedRecords {
-  /** Whether the records of a chunk are of use. */
+  /** Whether the receiver needs the records of this chunk. */
   wants(partition: number, baseOffset: number, count: number): boolean;
   /** Takes the records of a chunk. Their bytes are valid only during the call. */
   take(partition: number, slice: RecordSlice): void;
@@ -26,7 +26,7 @@ export function passOn(
   checksum: number | undefined,
 ): void {
   if (passed?.wants(partition, slice.baseOffset, slice.count) !== true) return;
-  // Damage is reported to the reads of that partition.
+  // A damaged chunk is skipped here. A read of the chunk's own partition reports the damage.
   const isIntact =
     checksum === undefined || crc32(slice.bytes.subarray(slice.start, slice.end)) === checksum;
   if (isIntact) passed.take(partition, slice);
@@ -86,7 +86,7 @@ export interface ReadEnd {
   readonly position: number;
 }
 
-/** A disk fails to read a whole sector of this size; some disks have smaller ones. */
+/** The unit in which disk reads fail: one sector. Some disks have smaller sectors. */
 export const SECTOR_BYTES = 4096;
 
 /**

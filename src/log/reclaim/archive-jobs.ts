@@ -37,9 +37,9 @@ export const sourceOf = (segment: LiveSegment, clusterId: string): ArchiveSource
   lastIndex: segment.chain.index,
 });
 
-/** Number of fields per chunk in a plan. */
+/** Number of values that describe one chunk in an `ArchivePlan`. */
 export const CHUNK_FIELDS = 9;
-/** Positions of the fields. `position` is that of the records in the source. */
+/** Order of a chunk's values in an `ArchivePlan`. `position` is where its records are in the source file. */
 export const CHUNK = {
   key: 0,
   baseOffset: 1,

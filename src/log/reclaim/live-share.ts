@@ -1,17 +1,17 @@
-// How much of each sealed segment and archive is live: records of existing topics that are not below their floors. Computed
-// from the indexes, as exactly as the spacing of their points allows, and in small steps, so that the serving thread is not
-// blocked.
+// How much of each sealed segment and archive is live: records of existing topics that are not below their start offsets.
+// Computed from the indexes, as exactly as the spacing of their points allows, and in small steps, so that the serving thread is
+// not blocked.
 
 import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
 import type { PartitionRange } from "../format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type { LiveSegment } from "../live-segment.ts";
 
-/** The applied floors. */
+/** The start offset (floor) of each partition, as applied from the log: records below it are deleted. */
 export interface Floors {
   /** First live offset of a partition; `Infinity` if its topic is deleted. */
   readonly floorOf: (key: number) => number;
-  /** Changes whenever a floor rises or a topic is deleted. */
+  /** Changes whenever a start offset rises or a topic is deleted. */
   readonly version: number;
 }
 
@@ -19,7 +19,7 @@ export interface Floors {
 export interface LiveShare {
   /** Stored bytes of live records. */
   readonly liveBytes: number;
-  /** Bytes that these records would take in an archive of their own. May be slightly too low. */
+  /** Bytes that the live records would take in an archive of their own. May be slightly too low. */
   readonly keptBytes: number;
 }
 
@@ -63,7 +63,7 @@ export class LiveShares {
   #pending: LiveSegment[] = [];
   #ranges: Iterator<PartitionRange> | undefined;
   #sum = newSum();
-  /** Identifies the segments and floors of the current pass. */
+  /** Identifies the segments and start offsets of the current pass. */
   #seen = "";
   readonly #rangesPerStepMax: number;
 
@@ -74,7 +74,7 @@ export class LiveShares {
 
   /**
    * Checks some more ranges. True: all shares are known, as of the beginning of this pass.
-   * @param seen A text that changes whenever the segments or the floors change.
+   * @param seen A text that changes whenever the segments or the start offsets change.
    */
   step(segments: readonly LiveSegment[], seen: string, floors: Floors): boolean {
     if (this.#pending.length === 0) {
@@ -101,7 +101,7 @@ export class LiveShares {
     return false;
   }
 
-  /** The last known share. Until a segment has been checked, all of it counts as live. */
+  /** The last computed live size of a segment. Until a segment has been checked, all of it counts as live. */
   of(segment: LiveSegment): LiveShare {
     const all = { liveBytes: segment.position, keptBytes: segment.position };
     return this.#known.get(segment) ?? all;

@@ -1,6 +1,6 @@
-// Reclaims disk space. Files without live records are removed. Files with few live records are rewritten: these records move
-// to an archive, the manifest is updated, and the old files are removed. There is one run at a time, in small steps, so that
-// a sync of the log waits for one step at most. Only files up to the index of the base are touched, and the newest sealed
+// Reclaims disk space. Files without live records are removed. Files with few live records are rewritten: these records move to
+// an archive, the manifest is updated, and the old files are removed. There is one run at a time, in small steps, so that a sync
+// of the log waits for one step at most. Only files up to the index of the base snapshot are touched, and the newest sealed
 // segments are kept for followers.
 
 import { assert } from "../../lib/assert.ts";
@@ -19,10 +19,10 @@ import type { LogTuning } from "../tuning.ts";
 import { CHUNK, CHUNK_FIELDS, sourceOf } from "./archive-jobs.ts";
 import { type Floors, LiveShares, shareOf } from "./live-share.ts";
 
-/** Reading costs this fraction of writing and syncing. */
+/** For throttling, a byte read counts as this fraction of a byte written and synced. */
 const READ_COST = 1 / 4;
 
-/** What reclaiming needs to know at each step. */
+/** The inputs for one step of reclaiming disk space. */
 export interface ReclaimView {
   readonly nowMs: number;
   readonly floors: Floors;
@@ -31,7 +31,7 @@ export interface ReclaimView {
   readonly isShort: boolean;
 }
 
-/** What reclaiming uses of the log. */
+/** What the reclaimer of disk space needs from the log. */
 export interface ReclaimOptions {
   readonly segments: SegmentSet;
   readonly host: FileSetHost;
@@ -46,7 +46,7 @@ export interface ReclaimOptions {
   readonly onDamage: (segment: LiveSegment, message: string) => boolean;
 }
 
-/** A run that moves live records to an archive. */
+/** One compaction run, which moves live records from old files to a new archive. */
 interface Run {
   readonly olds: readonly LiveSegment[];
   readonly sequence: number;
@@ -60,12 +60,12 @@ interface Run {
 export class Reclaimer {
   /** Counters since the start, and the last known amounts of live and dead bytes. */
   readonly probe = { runs: 0, files: 0, bytes: 0, liveBytes: 0, deadBytes: 0 };
-  /** Segments could be reclaimed if a newer base included their state. */
+  /** Whether more segments could be reclaimed after the state deltas are merged into a new base snapshot. */
   wantsBase = false;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
   #run: Run | undefined;
-  /** Number of disk operations in progress: a step of the run, or the switch of a repair. */
+  /** Number of disk operations in progress: a compaction step, or the replacement of a repaired file. */
   #busy = 0;
   #isHurried = false;
   #allowance = 0;
@@ -94,7 +94,7 @@ export class Reclaimer {
     this.#switch([damaged], archive, then);
   }
 
-  /** Takes the next step, if one is due. */
+  /** Takes the next step of reclaiming disk space, if one is due. */
   step(view: ReclaimView): void {
     this.#view = view;
     const { segmentBytes, tuning } = this.#options;
@@ -103,7 +103,7 @@ export class Reclaimer {
     const haste = view.isShort ? reclaimHasteMax : 1 + (2 * this.#waitingBytes) / segmentBytes;
     const rate = tuning.reclaimBytesPerSecond * Math.min(reclaimHasteMax, haste);
     const earned = (rate * Math.max(0, view.nowMs - (this.#lastMs ?? view.nowMs))) / 1000;
-    // Unused allowance is not saved up beyond this.
+    // Cap the unused I/O budget, so that an idle period does not cause a long burst.
     this.#allowance = Math.min(this.#allowance + earned, Math.max(reclaimPieceBytes, rate / 4));
     this.#lastMs = view.nowMs;
     if (this.#busy > 0) return;
@@ -127,7 +127,7 @@ export class Reclaimer {
     }
   }
 
-  /** Continues the run, if its next step is due. */
+  /** Continues the compaction run, if its next step is due. */
   #continue(): void {
     if (this.#run === undefined || this.#view === undefined || this.#busy > 0) return;
     if (this.#allowance > 0 || this.#isHurried) this.#goOn(this.#run, this.#view);
@@ -148,7 +148,7 @@ export class Reclaimer {
     this.probe.deadBytes = total - live;
   }
 
-  /** Begins to reclaim the files that are worth it. False if there are none. */
+  /** Starts to reclaim the files that have enough dead space. Returns false if there are none. */
   #choose(sealed: readonly LiveSegment[], view: ReclaimView): boolean {
     const { host, segments, tuning } = this.#options;
     const { segmentsKept, reclaimPieceBytes } = tuning;
@@ -164,7 +164,7 @@ export class Reclaimer {
       some.reduce((sum, segment) => sum + segment.position, 0);
     this.#waitingBytes = bytesOf(waiting);
     const aboveBase = bytesOf(waiting.filter((segment) => segment.chain.index > baseIndex));
-    // A merge writes the whole base, so it must free at least as much space.
+    // A merge writes the whole base snapshot, so it must free at least as much space.
     this.wantsBase =
       aboveBase > 0 &&
       (this.#isHurried || view.isShort || aboveBase >= (host.manifest.base?.bytes ?? 0));
@@ -185,7 +185,7 @@ export class Reclaimer {
       reclaimPieceBytes,
     );
     if (view.freeBytes < needed) {
-      // Nothing reports when there is room, so check again later.
+      // No event signals that disk space has become free, so check again later.
       this.#notBeforeMs = view.nowMs + tuning.reclaimAgainMs;
       return true;
     }
@@ -196,7 +196,7 @@ export class Reclaimer {
   #isDead(segment: LiveSegment, { floorOf }: Floors): boolean {
     return (
       this.#shares.of(segment).keptBytes === 0 &&
-      // The shares may be older than these floors. Floors never fall, so a file that has no live record now stays dead.
+      // The cached live sizes may be stale. Start offsets never decrease, so a file without live records stays dead.
       shareOf(segment, floorOf).keptBytes === 0
     );
   }
@@ -269,7 +269,7 @@ export class Reclaimer {
     else this.#derive(run);
   }
 
-  /** Runs one step on the disk. */
+  /** Submits one disk job of a compaction run. */
   #ask(run: Run, job: Parameters<FileSetHost["run"]>[0], done: (plan?: ArchivePlan) => void): void {
     this.#busy += 1;
     this.#options.host.run(job, (error, result) => {
@@ -289,7 +289,7 @@ export class Reclaimer {
     const source = sourceOf(old, this.#options.clusterId);
     this.#allowance -= old.position * READ_COST;
     this.#ask(run, { kind: "plan_archive", source, floors: Float64Array.from(floors) }, (plan) => {
-      assert(plan !== undefined, "A plan was asked for");
+      assert(plan !== undefined, "A plan_archive job must return a plan");
       run.plans.push(plan);
       if (run.plans.length < run.olds.length) return;
       const bytes = planBytes(run.plans);
@@ -300,7 +300,7 @@ export class Reclaimer {
 
   #write(run: Run): void {
     const next = run.pieces?.next();
-    assert(next !== undefined && next.done !== true, "There are records to move");
+    assert(next !== undefined && next.done !== true, "There must be records to move");
     const chunks = next.value;
     const length = pieceBytes(chunks);
     const job: WriteArchiveJob = {
@@ -389,7 +389,7 @@ export class Reclaimer {
   #failed(run: Run, error: FileError): void {
     const isSurvived = ["no_space", "damaged", "not_found"].includes(error.kind);
     if (!isSurvived) throw writeFailed("Cannot move records", error);
-    // The message names the damaged file. If it is not a source, it is the new archive.
+    // The error message names the damaged file: one of the source files, or else the new archive.
     const old = run.olds.find((segment) => error.message.includes(nameOf(segment)));
     this.#discard(run);
     if (error.kind === "damaged" && old !== undefined) this.#options.onDamage(old, error.message);

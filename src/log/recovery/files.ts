@@ -1,4 +1,4 @@
-// Files as a recovery opens them: sealed segments, archives, segments that the manifest does not list, and saved state.
+// Opens files during recovery: sealed segments, archives, segments that the manifest does not list, and saved state.
 
 import { FatalError } from "../../lib/fatal.ts";
 import type { CommandCursor } from "../../model/command-codec.ts";
@@ -49,7 +49,7 @@ export function writeAgain(files: Files, name: string, from: number, to: number)
   files.sync(name);
 }
 
-/** Creates a segment that is filled with zeros behind its header. */
+/** Creates a segment that is filled with zeros after its header. */
 export function prepareSegment(files: Files, header: SegmentHeader): void {
   const name = fileName(header.sequence, "log");
   runJob(files, {
@@ -141,7 +141,7 @@ export function openUnsealed(
     const parsed = parseFileName(name);
     if (parsed?.kind !== "log" || known.has(parsed.sequence)) continue;
     if (parsed.sequence < manifest.openFrom) {
-      // Another file has taken its place. It may be damaged, which can be why.
+      // Another file has replaced this segment, possibly because the segment is damaged.
       files.quarantine(name);
       continue;
     }
@@ -151,7 +151,7 @@ export function openUnsealed(
     if (typeof header === "string") {
       if (!isZeroFrom(files, name, 0, files.size(name) ?? 0))
         throw corrupt(`Cannot read ${name}: ${header}`);
-      // Its preparation was interrupted before the header was written, so it never contained anything.
+      // Preallocation was interrupted before the header was written, so the segment never contained entries.
       unneeded.push(name);
     } else if (header.clusterId !== meta.clusterId || header.sequence !== parsed.sequence) {
       files.quarantine(name);
@@ -162,7 +162,7 @@ export function openUnsealed(
   return headers;
 }
 
-/** Whether all items of a delta have valid checksums. */
+/** Whether all items of a state delta have valid checksums. */
 export function isWhole(files: Files, name: string): boolean {
   try {
     verifyBase(files, name);
@@ -174,7 +174,7 @@ export function isWhole(files: Files, name: string): boolean {
 }
 
 /**
- * Loads the base into the state. Undefined if there is none, or if it is damaged but not needed: as long as no entry was
+ * Loads the base snapshot into the state. Undefined if there is none, or if it is damaged but not needed: as long as no entry was
  * reclaimed, the log contains everything that the base does.
  */
 export function foldBase(
@@ -204,7 +204,7 @@ export function foldBase(
   }
 }
 
-/** Passes every item of a delta or base to `fold`. */
+/** Passes every item of a delta or base snapshot to `fold`. */
 export function foldFile(
   files: Files,
   name: string,

@@ -74,7 +74,7 @@ export interface RecoveryOptions {
   readonly randomSalt: () => number;
   /** Called with each item of the saved state (base and deltas), oldest first, before any entry is replayed. */
   readonly fold: (item: CommandCursor) => void;
-  /** All items passed to `fold` so far are invalid: begin with an empty state again. */
+  /** Called when all items passed to `fold` so far are invalid: the caller must reset its state to empty. */
   readonly startOver: () => void;
   /** Called with each committed entry after the saved state, in order. */
   readonly replay: EntryVisitor;
@@ -99,7 +99,7 @@ export interface RecoveredLog {
   readonly replayedEntries: number;
   /** The last entry that is part of the state, by `fold` or `replay`. */
   readonly appliedChain: ChainEnd;
-  /** The entries after it: durable on this node, but not known to be committed. */
+  /** The entries after `appliedChain`: durable on this node, but not known to be committed. */
   readonly unapplied: readonly Uint8Array[];
   /** The first index of each term, as `[index, term]`, oldest first. */
   readonly terms: readonly (readonly [number, number])[];
@@ -113,12 +113,12 @@ export const recover = (files: Files, options: RecoveryOptions): RecoveredLog =>
 interface Tail {
   /** Segments with entries, and the active one. */
   readonly live: LiveSegment[];
-  /** Files after the fault. Nothing in them was accepted. */
+  /** Segments after the first invalid write. Recovery accepts none of their entries. */
   readonly behindFault: SegmentHeader[];
   /** The last write of each segment. No write frame states yet that it is durable. */
   readonly lastWrites: Map<string, { readonly from: number; readonly to: number }>;
   spare: SegmentHeader | undefined;
-  /** Where the entries end before the file does. */
+  /** The segment in which the scan found invalid data, and what is wrong there. */
   fault: { readonly segment: LiveSegment; readonly text: string } | undefined;
   /** The highest index that any file states to be durable. */
   syncedIndex: number;
@@ -146,7 +146,7 @@ class Recovery {
   /** The end of the segment that was recovered last. */
   #previous = CHAIN_START;
   #isBaseLost = false;
-  /** Becomes false when entries are replayed: after that, no more deltas can be loaded into the state. */
+  /** Becomes false once entries are replayed: after that, no more state deltas can be loaded. */
   #isFolding = true;
   /** Empty segments. They are removed only when it is certain that the node starts: a start that is refused changes nothing. */
   readonly #unneeded: string[] = [];
@@ -181,7 +181,7 @@ class Recovery {
     const tail = this.#scanTail(open);
     const isDamaged = this.#chain.index < tail.syncedIndex || missing.length > 0;
     if (isDamaged) this.#acceptLoss(tail, missing);
-    // The newest slot is lost, and the older one has a lower term than the log: the votes since then are not known.
+    // The newest slot of `state` is lost, and the older slot has a lower term than the log: later votes are unknown.
     if (this.#chain.term > this.#hardState.term)
       throw unusable(
         `Cannot trust ${STATE_FILE}: the log ends in term ${this.#chain.term}, and the newest readable slot says ${this.#hardState.term}`,
@@ -212,14 +212,14 @@ class Recovery {
       );
   }
 
-  /** Removes files of transfers and runs that did not complete, and files that were only partly removed. */
+  /** Deletes files left by interrupted transfers, compaction runs and deletions. */
   #removeIncoming(): void {
     const { incoming } = this.#manifest;
     for (const sequence of incoming) {
       for (const kind of FILE_KINDS) this.#files.remove(fileName(sequence, kind));
     }
     if (incoming.length > 0) this.#files.syncDirectory();
-    // The next manifest does not have to name them: sequence numbers are never reused.
+    // The next manifest does not have to list the deleted files: sequence numbers are never reused.
     this.#manifest = { ...this.#manifest, incoming: [] };
   }
 
@@ -227,7 +227,7 @@ class Recovery {
   #findCommitted(open: readonly SegmentHeader[]): void {
     const files = this.#files;
     if (!this.#decidesAlone) {
-      // A segment gets an index and a delta only after its entries are applied, so these are committed.
+      // A segment gets an index and a state delta only after its entries are applied, so these are committed.
       const derived = this.#manifest.segments.findLast(({ isDerived }) => isDerived);
       const marks = open.map((header) => findMarks(files, markRange(files, header)).commitIndex);
       this.#commitIndex = Math.max(this.#hardState.commitIndex, derived?.lastIndex ?? 0, ...marks);
@@ -257,7 +257,7 @@ class Recovery {
     };
   }
 
-  /** Opens sealed segments and archives, in log order, and loads or replays what the base does not contain. */
+  /** Opens sealed segments and archives, in log order, and loads or replays what the base snapshot does not contain. */
   #recoverSealed(): void {
     const compactedIndex = this.#compacted.index;
     const baseIndex = this.#chain.index;
@@ -292,7 +292,7 @@ class Recovery {
       );
   }
 
-  /** Opens one sealed segment. Its delta or, if that is damaged, its entries bring the state forward. */
+  /** Opens one sealed segment, and loads its state delta. If the delta is damaged, replays the segment's entries instead. */
   #recoverSegment(segment: SealedSegment, baseIndex: number): LiveSegment {
     const files = this.#files;
     const { report, fold } = this.#options;
@@ -305,7 +305,7 @@ class Recovery {
       segment.isDerived && (isFolded || (this.#isFolding && isWhole(files, deltaName)));
     if (segment.isDerived && !isFolded) live.deltaBytes = files.size(deltaName) ?? 0;
     const hasDelta = isFolded || files.size(deltaName) !== undefined;
-    // From here on the entries are replayed instead. The index and delta of this segment are written again in the
+    // From here on the entries are replayed instead. The index and state delta of this segment are written again in the
     // background.
     if (segment.isDerived && !hasTables && (this.#isFolding || !hasDelta)) live.isDerived = false;
     if (segment.isDerived && !hasTables && this.#isFolding) {
@@ -435,7 +435,7 @@ class Recovery {
       tail.fault ??= { segment: last, text: "the log ends" };
   }
 
-  /** Makes durable what recovery has read and nothing states to be durable. */
+  /** Rewrites and syncs the data that recovery has read but that is not known to be durable. */
   #writeAgain({ lastWrites }: Tail): void {
     writeAgain(this.#files, STATE_FILE, 0, 2 * STATE_SLOT_BYTES);
     for (const [name, { from, to }] of lastWrites) {
@@ -461,7 +461,7 @@ class Recovery {
   #endTornSegment(tail: Tail, isDamaged: boolean, nextSequence: number): void {
     const files = this.#files;
     const torn = tail.live.pop();
-    assert(torn !== undefined, "A fault is in a segment");
+    assert(torn !== undefined, "A fault must belong to a segment");
     const name = fileName(torn.sequence, "log");
     if (!isDamaged)
       this.#options.report("torn_tail_cut", {
@@ -471,7 +471,7 @@ class Recovery {
         fault: tail.fault?.text,
       });
     if (torn.chain.index >= torn.firstIndex) {
-      // The segments before it are complete, so the manifest can list all of them, in order.
+      // The segments before the torn one are complete, so the manifest can list all of them, in order.
       const ended = [...tail.live.splice(0), torn];
       this.#saveManifest({
         nextSequence,

@@ -1,4 +1,4 @@
-// Makes a new base from a damaged one: from its intact blocks, and from what the remaining records show about their
+// Makes a new base snapshot from a damaged one: from its intact blocks, and from what the remaining records show about their
 // partitions. The new base ends at the compaction point, because the log contains every change after it.
 
 import { viewOf } from "../../lib/bytes.ts";
@@ -21,16 +21,16 @@ const FOUND_BYTES_MAX = 1 << 20;
 /** The pattern of valid topic names. */
 const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 
-/** The intact part of a damaged base. */
+/** The intact part of a damaged base snapshot. */
 export class SalvagedBase {
   readonly #notes: RepairNotes;
-  /** The compaction point, at which the new base ends. */
+  /** The compaction point, at which the new base snapshot ends. */
   readonly #end: ChainEnd;
   readonly #items = new DeltaBuilder();
   /** Whether the part with the topics is intact. */
   #hasAllTopics = true;
 
-  /** Reads the base `name`. Keeps all its items in memory. */
+  /** Reads the base snapshot `name`. Keeps all its items in memory. */
   constructor(files: ReadableFiles, name: string, end: ChainEnd, notes: RepairNotes) {
     this.#notes = notes;
     this.#end = end;
@@ -39,7 +39,7 @@ export class SalvagedBase {
     let isPastTopics = false;
     const damaged = (block: CommandCursor): void => {
       this.#hasAllTopics &&= isPastTopics;
-      // One bad byte invalidates the checksum of a thousand names. Names that still look valid are better than none.
+      // One bad byte fails the checksum of a block with a thousand topic names. Keep the names that still look valid.
       while (block.next()) {
         const command = block.kind === COMMAND.topicCreated ? block.control() : undefined;
         if (command?.kind === "topicCreated" && NAME.test(command.name))
@@ -51,7 +51,7 @@ export class SalvagedBase {
       isPastTopics ||= item.kind > COMMAND.topicDeleted && item.kind !== COMMAND.featureLevel;
       notes.take(item);
       if (item.kind === COMMAND.remembered) item.remembered(outcome);
-      // Later idempotency keys are in the log, and the progress of partitions is added at the end.
+      // Later idempotency keys are in the log. The end offsets of partitions are added later, by `complete`.
       const isLeftOut =
         item.kind === COMMAND.progressed ||
         (item.kind === COMMAND.remembered && outcome.timestampMs > end.timestampMs);
@@ -59,13 +59,13 @@ export class SalvagedBase {
     }
   }
 
-  /** Rebuilds the progress of partitions, which only the base contained, from the records in segments and archives. */
+  /** Rebuilds the partitions' end offsets and sizes, which only the base had, from the records in segments and archives. */
   complete(files: Iterable<{ readonly index: SegmentIndex; readonly lastIndex: number }>): void {
     const notes = this.#notes;
     const { bytesBelow, ends, floors } = notes.outline;
     notes.mending = this.#items;
     const firsts = new Map<number, number>();
-    /** Stored bytes above the floor, without those in the log after the compaction point, which adds them itself. */
+    /** Live bytes per partition, up to the compaction point. Replaying the log adds the bytes after that point. */
     const bytes = new Map<number, number>();
     for (const { index, lastIndex } of files)
       for (const { key, firstOffset, nextOffset, bytes: held } of index.ranges()) {
@@ -101,7 +101,7 @@ export class SalvagedBase {
     }
   }
 
-  /** Writes the new base. */
+  /** Writes the new base snapshot. */
   write(files: Files, name: string, sequence: number, clusterId: string): void {
     files.remove(name);
     this.#items.write(files, name, sequence, clusterId, this.#end);

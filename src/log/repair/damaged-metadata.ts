@@ -17,7 +17,7 @@ interface Metadata {
   readonly hardState: HardState;
   readonly manifest: Manifest;
   readonly isMetaLost: boolean;
-  /** Every file of the log has to be read, because nothing lists the ones in use. */
+  /** Whether the manifest is lost. Then every file of the log must be read, because nothing lists the files in use. */
   readonly isManifestLost: boolean;
 }
 

@@ -131,7 +131,7 @@ export function saltOf(files: ReadableFiles, name: string): number | undefined {
   const sum = view.getUint32(SEGMENT_DATA_START + 4, true);
   const salt = seedOf(head.subarray(SEGMENT_DATA_START + 8), sum);
   const isFrame = readFrame(head, view, SEGMENT_DATA_START, SEGMENT_DATA_START, salt, newFrame());
-  // A seed can be computed for any bytes and any checksum. The salt is right only if another frame matches it.
+  // Some CRC seed fits any bytes and any checksum, so the computed salt counts only if a second frame matches it.
   const next = findFrames(files, {
     name,
     salt,

@@ -71,10 +71,10 @@ class Repair {
   readonly #manifest: Manifest;
   readonly #isMetaLost: boolean;
   readonly #isManifestLost: boolean;
-  /** For segments up to this index, no delta is needed. */
+  /** For segments up to this index, no state delta is needed. */
   #baseIndex: number;
   #isBaseLost = false;
-  /** The intact part of a damaged base. Needed if the log no longer contains everything that the base did. */
+  /** The intact part of a damaged base snapshot. Needed if the log no longer contains everything that the base did. */
   #salvaged: SalvagedBase | undefined;
   readonly #notes = new RepairNotes();
   /** Segments in log order. */
@@ -116,7 +116,7 @@ class Repair {
     for (const segment of segments) this.#addSealed(segment);
     for (const archive of archives) this.#addArchive(archive);
     this.#addOpen();
-    // If the beginning of the log was reclaimed, only the manifest tells which base and archives replace it.
+    // If the beginning of the log was reclaimed, only the manifest tells which base snapshot and archives replace it.
     if (this.#isManifestLost && this.#parts[0]?.sealed.firstIndex !== 1)
       throw unusable(
         `Cannot repair the directory: ${MANIFEST_FILE} is missing or damaged, and the log does not begin at its first entry. Restore a backup, or save the records: ayder export`,
@@ -145,8 +145,8 @@ class Repair {
   }
 
   /**
-   * Reads the base. If it is damaged, the changes since the compaction point are still in the log, or all changes if the log
-   * was never compacted: the segments after that point are read again. Of older changes, the intact blocks of the base are
+   * Reads the base snapshot. If it is damaged, the changes since the compaction point are still in the log, or all changes if the
+   * log was never compacted: the segments after that point are read again. Of older changes, the intact blocks of the base are
    * used.
    */
   #foldBase(name: string): void {
@@ -164,7 +164,7 @@ class Repair {
     this.#salvaged = new SalvagedBase(this.#readable, name, compacted, this.#notes);
   }
 
-  /** Reads all items of a base or delta. */
+  /** Reads all items of a base snapshot or delta. */
   #fold(name: string): void {
     const reader = new StateFileReader(this.#files, name, corrupt);
     while (reader.next()) this.#notes.take(reader.item);
@@ -248,7 +248,7 @@ class Repair {
       .map((file) => file?.sequence ?? 0)
       .filter((sequence) => !known.has(sequence) && sequence >= this.#manifest.openFrom)
       .sort((left, right) => left - right);
-    /** Bytes after the last intact entry, and the bytes that may have been there. */
+    /** Bytes found after the last intact entry, and an upper bound for the bytes that were written there. */
     let tornBytes = 0;
     let room = 0;
     let newest = 0;
@@ -304,7 +304,7 @@ class Repair {
     return sizes.length > 1 ? Math.max(...sizes) : SEGMENT_BYTES;
   }
 
-  /** Adds a file that stands for the entries that are lost before a segment. */
+  /** Adds a placeholder file for the entries that are lost before a segment. */
   #bridge({ firstIndex, previousChecksum: checksum }: SealedSegment): void {
     const next = this.#end.index + 1;
     if (firstIndex <= next) return;
@@ -333,7 +333,7 @@ class Repair {
     this.#archives.push({ archive, index, isMade: !isThere });
   }
 
-  /** Writes the files first and the manifest last. Until then, the directory is not changed for a start. */
+  /** Writes the repaired files, and the manifest last. The repair takes effect only when the manifest is written. */
   #apply(): void {
     const files = this.#files;
     const { clusterId } = this.#meta;
@@ -372,7 +372,7 @@ class Repair {
     files.syncDirectory();
   }
 
-  /** The base for the repaired log: the present one, none, or a new one made from the intact parts. */
+  /** The base snapshot for the repaired log: the present one, none, or a new one made from the intact parts. */
   #rebuildBase(): BaseFile | null {
     const { base, compacted } = this.#manifest;
     if (!this.#isBaseLost) return base;

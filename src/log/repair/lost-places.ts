@@ -1,4 +1,4 @@
-// Finds the offsets that no file of a damaged log contains, and adds files that stand for them. So a reader learns where to
+// Finds the offsets that no file of a damaged log contains, and adds placeholder files for them. So a reader learns where to
 // continue, and no offset is assigned twice.
 
 import type { ControlCommand } from "../../model/command-codec.ts";
@@ -10,15 +10,15 @@ import type { ArchivePart, SegmentPart } from "./parts.ts";
 
 /** A record takes at least this many bytes of the log. */
 export const RECORD_BYTES_MIN = 2;
-/** A command of more than 66 bytes reserves 65,536 offsets of a rocket topic. */
+/** Upper bound for rocket (in-memory) topics: a command of more than 66 bytes reserves 65,536 offsets. */
 const ROCKET_OFFSETS_PER_BYTE = 1000;
 
-/** Makes a file that stands for lost entries up to `chain`, and for lost offsets. */
+/** Makes a placeholder file for lost entries up to `chain`, and for lost offsets. */
 export type MakeLost = (firstIndex: number, chain: ChainEnd, gaps: readonly Gap[]) => SegmentPart;
 
 /**
- * Covers every partition from its floor to its end. The end is moved forward by more offsets than can have been lost there.
- * @returns The segments in log order, including those that stand for lost entries.
+ * Accounts for every live offset of every partition. Each end offset advances by more offsets than can have been lost.
+ * @returns The segments in log order, including the placeholders for lost entries.
  */
 export function coverLost(
   notes: RepairNotes,

@@ -45,7 +45,7 @@ export class RepairNotes {
    * known.
    */
   readonly #lostBefore = new Map<number, number>();
-  /** Topics whose creation is lost. */
+  /** Topics whose `topicCreated` command is lost, each with the command that replaces it. */
   readonly #created = new Map<
     number,
     { readonly into: DeltaBuilder; readonly command: ControlCommand }
@@ -72,12 +72,12 @@ export class RepairNotes {
     } else add(into, command);
   }
 
-  /** Completes the replacements, after all commands were added. */
+  /** Writes the replacements for lost commands. Call after all commands were added. */
   finish(): void {
     for (const { into, command } of this.#created.values()) add(into, command);
   }
 
-  /** Notes lost records. Those below the floor were deleted before and do not count. */
+  /** Notes lost records. Those below the start offset were deleted before and do not count. */
   lose({ key, from, to }: Gap): void {
     const firstOffset = Math.max(from, this.outline.floors.get(key) ?? 0);
     const topic = this.outline.topicAt(key)?.name;

@@ -1,5 +1,5 @@
-// The files of a repaired log, as the new manifest describes them: damaged segments with their intact entries, and files
-// that stand for lost ones.
+// The files of a repaired log, as the new manifest describes them: damaged segments with their intact entries, and placeholders
+// for lost segments.
 
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
@@ -23,9 +23,9 @@ export interface SegmentPart {
   readonly sealed: SealedSegment;
   readonly salt: number;
   readonly index: SegmentIndex;
-  /** The contents of its new delta; absent if its index and delta are intact. */
+  /** The contents of the segment's new state delta; absent if its index and delta are intact. */
   readonly delta?: DeltaBuilder;
-  /** The repair writes a new header, and fills the file with zeros if it is shorter than it was. */
+  /** Whether the repair writes a new header for the file, and pads the file with zeros if it was truncated. */
   readonly isMade: boolean;
 }
 
@@ -36,7 +36,7 @@ export interface ArchivePart {
   readonly isMade: boolean;
 }
 
-/** Reads the intact entries of a segment, and builds its index and delta from them. Undefined if there are none. */
+/** Reads the intact entries of a segment, and builds its index and state delta from them. Undefined if there are none. */
 export function readPart(
   files: ReadableFiles,
   notes: RepairNotes,
@@ -75,7 +75,7 @@ export function readPart(
     visit,
     (position, next, fault) => {
       notes.lostBytes += next - position;
-      // At the start of a segment this means that the file before it is missing, which is reported already.
+      // A gap at the start of a segment means that the previous file is missing, which is already reported.
       if (position > SEGMENT_DATA_START) notes.problems.push(`${name} at ${position}: ${fault}`);
       index.addDamage(position, true);
     },
@@ -130,7 +130,7 @@ function takeCommands(
   return isWhole;
 }
 
-/** Describes a file that stands for lost entries. A reader of the lost offsets gets an error with the next readable offset. */
+/** Describes a placeholder file for lost entries. A reader of the lost offsets gets an error with the next readable offset. */
 export function lostPart(
   file: { readonly sequence: number; readonly salt: number },
   firstIndex: number,

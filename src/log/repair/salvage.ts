@@ -29,7 +29,7 @@ export interface SalvagedRecords {
   readonly partition: number;
   readonly baseOffset: number;
   readonly count: number;
-  /** The first offset here that was not returned before and was not deleted. */
+  /** The first offset among these records that is neither deleted nor already returned. */
   readonly firstOffset: number;
   readonly timestampMs: number;
   readonly bytes: Uint8Array;
@@ -60,14 +60,14 @@ interface SalvagedFile {
 /** The files of a log: a data directory or a backup. */
 export type SalvageableFiles = Pick<Files, "list" | "read" | "size">;
 
-/** Entries start at a multiple of this. */
+/** Log entries start at file positions that are a multiple of this number. */
 const ALIGNMENT = 8;
-/** Stands for bytes that the disk cannot read. */
+/** Filler for bytes that the disk cannot read. */
 export const UNREADABLE_BYTE = 0xff;
 
 /** Options for reading a log. */
 export interface SalvageOptions {
-  /** Entries after this one are ignored. */
+  /** Log entries after this index are ignored. */
   readonly lastIndex?: number;
   /**
    * Called with every command and the index up to which it is valid: first those of saved state, then those of entries,
@@ -166,7 +166,7 @@ export class Salvage {
     return { ...place, bytes, start, end };
   }
 
-  /** Reads names, deletions and floors from bases and deltas. A damaged file is read up to the damage. */
+  /** Reads names, deletions and start offsets from base snapshots and deltas. A damaged file is read up to the damage. */
   #readStateFiles(commands: CommandCursor): void {
     for (const name of this.#files.list()) {
       const kind = parseFileName(name)?.kind;

@@ -5,10 +5,10 @@
 import { COMMAND, type CommandCursor, type ControlCommand } from "../../model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX, partitionKey } from "../format/offset-index.ts";
 
-/** The mode of a rocket topic in the command that creates it. */
+/** The mode number of a rocket (in-memory) topic in its `topicCreated` command. */
 const ROCKET = 1;
 
-/** A topic that exists. */
+/** What a repair needs to know about an existing topic. */
 export interface OutlinedTopic {
   readonly name: string;
   readonly partitions: number;
@@ -16,12 +16,12 @@ export interface OutlinedTopic {
   readonly isRocket: boolean;
 }
 
-/** Must be given all commands and items in log order. */
+/** Tracks which topics, partitions and namespaces exist. Must be given all commands and saved items in log order. */
 export class StateOutline {
   readonly topics = new Map<number, OutlinedTopic>();
   /** The first offset that was not deleted, by partition. */
   readonly floors = new Map<number, number>();
-  /** Stored bytes of all records that were ever below the floor, by partition. */
+  /** Stored bytes of all records that were ever below the start offset, by partition. */
   readonly bytesBelow = new Map<number, number>();
   /** The next offset, by partition; for a rocket topic the end of the reserved offsets. */
   readonly ends = new Map<number, number>();
@@ -31,7 +31,7 @@ export class StateOutline {
   readonly #deleted = new Set<number>();
   readonly #namespaces = new Set<number>();
 
-  /** Adds the next command. Returns a lost command that it needs, if there is one. */
+  /** Adds the next command. If it depends on a lost command, returns a replacement for the lost one. */
   take(item: CommandCursor): ControlCommand | undefined {
     switch (item.kind) {
       case COMMAND.chunk:

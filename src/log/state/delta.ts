@@ -1,4 +1,4 @@
-// Builds the delta of a segment: the last change of each thing in the state.
+// Builds the delta of a segment: a file with the segment's last change to each topic, group, key and other state object.
 
 import { ByteWriter, viewOf } from "../../lib/bytes.ts";
 import { COMMAND, CommandCursor, isMessage, putCommand } from "../../model/command-codec.ts";
@@ -9,7 +9,7 @@ import { KeyItems } from "./key-items.ts";
 import { MessageItems } from "./message-items.ts";
 import { compareItems, copyItem, isWindowItem, replaces, StateFileWriter } from "./state-file.ts";
 
-/** Collects the last change of each thing in the state: topic, group, key and so on. */
+/** Collects the last change of each state object: topic, group, key and so on. */
 export class DeltaBuilder {
   readonly #keyed = new Map<string, Uint8Array>();
   readonly #keys = new KeyItems();
@@ -73,7 +73,7 @@ export class DeltaBuilder {
     const writer = new StateFileWriter(files, name);
     const put = ({ bytes, start, bodyEnd }: CommandCursor): void =>
       writer.item(bytes, start, bodyEnd);
-    // In the order of their kinds: keys, then queues, then their messages.
+    // Items are written in the order of their command kinds: keys, then queues, then queue messages.
     for (const item of items) if (item.kind < COMMAND.queueSet) put(item);
     this.#keys.write(writer);
     for (const item of items) if (item.kind >= COMMAND.queueSet) put(item);

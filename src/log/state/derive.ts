@@ -1,5 +1,5 @@
-// Writes the index and the delta of a sealed segment. The manifest does not list them yet, so this can be interrupted at any
-// point.
+// Writes the index and the state delta of a sealed segment. The manifest does not list them yet, so this can be interrupted at
+// any point.
 
 import type { Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
@@ -22,7 +22,7 @@ export function deriveSegment(files: Files, job: DeriveJob): void {
   writeTables(files, job, index, delta, end);
 }
 
-/** Writes the index and the delta of a segment that ends at `end`. Replaces files that an interrupted job has left. */
+/** Writes the index and the state delta of a segment that ends at `end`. Replaces files that an interrupted job has left. */
 export function writeTables(
   files: Files,
   { sequence, clusterId }: { readonly sequence: number; readonly clusterId: string },

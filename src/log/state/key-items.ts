@@ -6,7 +6,7 @@ import { CommandCursor } from "../../model/command-codec.ts";
 import { kvKeyOf } from "../../model/kv-codec.ts";
 import type { StateFileWriter } from "./state-file.ts";
 
-/** Collects changes of keys, and writes the last change of each in the order of a delta. */
+/** Collects changes of keys, and writes the last change of each in the order of a state delta. */
 export class KeyItems {
   readonly #items = new ByteWriter(1 << 12);
   /** Position of the last change of each key, by namespace id and key. Each character of the key stands for one byte. */

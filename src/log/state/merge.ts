@@ -1,4 +1,4 @@
-// Merges a base and the deltas after it into a new base.
+// Merges a base snapshot and the deltas after it into a new base.
 
 import { ByteWriter } from "../../lib/bytes.ts";
 import {
@@ -15,7 +15,7 @@ import { fileName } from "../format/files.ts";
 import type { MergeJob } from "../jobs.ts";
 import { compareItems, replaces, StateFileReader, StateFileWriter } from "./state-file.ts";
 
-/** Runs a `merge_base` job. Returns the size of the new base and the last index that it includes. */
+/** Runs a `merge_base` job. Returns the size of the new base snapshot and the last index that it includes. */
 export function mergeBase(
   files: Files,
   job: MergeJob,
@@ -43,10 +43,10 @@ export function mergeBase(
   return { bytes, lastIndex: newest.index };
 }
 
-/** Merges the sorted sections: takes the newest item of each thing, adds up progress, and leaves out deleted topics. */
+/** Merges the sorted sections: keeps the newest item of each object, sums partition sizes, and omits deleted topics. */
 function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter): void {
   const liveTopics = new Set<number>();
-  /** Floors by namespace id: tombstones up to the floor have expired. Floors sort before the keys. */
+  /** By namespace id, the `cas` up to which tombstones have expired (the floor). Floor items sort before the keys. */
   const floors = new Map<number, number>();
   const liveQueues = new Set<number>();
   const scratch = new ByteWriter();
@@ -80,7 +80,7 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
   }
 }
 
-/** Whether an item is needed in a base, which has no older file before it. */
+/** Whether an item is needed in a base snapshot, which has no older file before it. */
 function isKept(
   item: CommandCursor,
   liveTopics: ReadonlySet<number>,
@@ -146,7 +146,7 @@ function mergeWindow(sources: readonly StateFileReader[], writer: StateFileWrite
   put(settings);
 }
 
-/** The number of idempotency keys that were dropped by the end of the windows, and the settings that are valid there. */
+/** Replays the idempotency keys of all sources. Returns how many were evicted, and the settings in effect at the end. */
 function walkWindow(sources: readonly StateFileReader[]): {
   readonly left: number;
   readonly settings: Extract<ControlCommand, { kind: "settings" }> | undefined;

@@ -6,13 +6,13 @@ import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { isNewMessage, MESSAGE_HELD_BYTES, messageOffsetOf } from "../../model/queue-codec.ts";
 import type { StateFileWriter } from "./state-file.ts";
 
-/** Partitions of a topic, at most. */
+/** Upper bound for the number of partitions of a topic. */
 const PARTITIONS = 1 << 16;
 
 const isFirst = (item: CommandCursor): boolean =>
   item.kind === COMMAND.messageHeld && isNewMessage(item);
 
-/** Collects changes of messages, and writes the last change of each in the order of a delta. */
+/** Collects changes of messages, and writes the last change of each in the order of a state delta. */
 export class MessageItems {
   readonly #items = new ByteWriter(1 << 12);
   /**
@@ -20,7 +20,7 @@ export class MessageItems {
    * first saw the message in this segment.
    */
   readonly #places = new Map<number, Map<number, number>>();
-  /** Positions of messages that left no trace, for others. */
+  /** Reusable buffer positions, freed by messages that were first seen and settled within this segment. */
   readonly #free: number[] = [];
 
   /** Adds a change. Changes must come in log order. */
@@ -41,7 +41,7 @@ export class MessageItems {
     places.set(offset, isNew ? -1 - at : at);
   }
 
-  /** Space for any change of a message. */
+  /** Allocates buffer space that fits any command about a message. Returns its position. */
   #take(): number {
     return this.#free.pop() ?? this.#items.reserve(MESSAGE_HELD_BYTES);
   }

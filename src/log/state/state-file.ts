@@ -35,7 +35,7 @@ export const STATE_BLOCK_HEADER_BYTES = 8;
 /** The file is synced after this many bytes, so that a sync of the log in between does not have to wait for more. */
 const SYNC_BYTES = 1 << 20;
 
-/** The header of a delta or base. */
+/** The header of a delta or base snapshot. */
 export interface StateFileHeader {
   readonly sequence: number;
   readonly clusterId: string;
@@ -66,7 +66,7 @@ function encodeHeader(
   return bytes;
 }
 
-/** Writes a delta or base item by item. The file is not valid until `finish` has written the header. */
+/** Writes a delta or base snapshot item by item. The file is not valid until `finish` has written the header. */
 export class StateFileWriter {
   readonly #files: Files;
   readonly #name: string;
@@ -121,7 +121,7 @@ export class StateFileWriter {
   }
 }
 
-/** Reads a delta or base item by item, with one block in memory at a time. */
+/** Reads a delta or base snapshot item by item, with one block in memory at a time. */
 export class StateFileReader {
   readonly header: StateFileHeader;
   /** The current item, after `next`. */
@@ -206,7 +206,7 @@ export class StateFileReader {
   }
 }
 
-/** Reads and verifies a whole base. Throws `FileError` if it is damaged. */
+/** Reads and verifies a whole base snapshot. Throws `FileError` if it is damaged. */
 export function verifyBase(files: ReadableFiles, name: string): void {
   const reader = new StateFileReader(files, name);
   while (reader.next());
@@ -228,7 +228,7 @@ function keyKind(kind: number): number {
   return kind === COMMAND.kvDeleted ? COMMAND.kvPut : kind;
 }
 
-/** Bytes at the start of a body that identify the thing, without trailing names. */
+/** Number of bytes at the start of a command's body that identify its object, excluding trailing names. */
 function keyFixedBytes(kind: number): number {
   switch (kind) {
     case COMMAND.topicCreated:
@@ -243,7 +243,7 @@ function keyFixedBytes(kind: number): number {
   }
 }
 
-/** Compares two items by kind, topic, partition and group; by namespace and key; or by queue, partition and offset. 0: both describe the same thing. */
+/** Orders items by kind, then by topic, partition, group; namespace, key; or queue, partition, offset. 0: same object. */
 export function compareItems(left: CommandCursor, right: CommandCursor): number {
   const kind = keyKind(left.kind) - keyKind(right.kind);
   // There is only one membership and one feature level.
@@ -262,8 +262,8 @@ export function compareItems(left: CommandCursor, right: CommandCursor): number 
 }
 
 /**
- * Whether an item replaces an earlier one that describes the same thing. A lower floor does not, nor does a lower offset of
- * a group, unless the group was deleted in between.
+ * Whether an item replaces an earlier one that describes the same thing. A lower start offset does not, nor does a lower offset
+ * of a group, unless the group was deleted in between.
  */
 export function replaces(later: CommandCursor, earlier: CommandCursor): boolean {
   // All these kinds have their offset at the same position.
@@ -282,6 +282,6 @@ export const isWindowItem = (kind: number): boolean =>
 
 /** Copies an item out of its block. */
 export function copyItem(item: CommandCursor): Uint8Array {
-  assert(item.bodyEnd - item.start >= COMMAND_HEADER_BYTES, "An item has a header");
+  assert(item.bodyEnd - item.start >= COMMAND_HEADER_BYTES, "An item must have a header");
   return item.bytes.slice(item.start, item.bodyEnd);
 }

@@ -43,7 +43,7 @@ export class DiskJobs {
   /** Handles the completion of a job. Throws `FatalError`. */
   completed(completion: DiskCompletion): LogEvent | undefined {
     const done = this.#jobs.get(completion.token);
-    assert(done !== undefined, `Job ${completion.token} is known`);
+    assert(done !== undefined, `Job ${completion.token} is unknown`);
     this.#jobs.delete(completion.token);
     return done(completion.error, completion.result);
   }

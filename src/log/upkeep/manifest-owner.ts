@@ -73,7 +73,7 @@ export class ManifestOwner {
     });
   }
 
-  /** Writes changes again for which the disk had no room. */
+  /** Retries manifest writes that failed because the disk was full. */
   retry(): void {
     if (this.#unwritten.length === 0) return;
     const waiting = this.#unwritten.splice(0);

@@ -21,7 +21,7 @@ export class SavedState {
   readonly #space: DiskSpace;
   readonly #manifest: ManifestOwner;
 
-  /** @param recovered The newest slot, and its number. */
+  /** @param recovered The Raft state that recovery read from the `state` file, and its save counter. */
   constructor(
     recovered: { readonly stateCounter: number; readonly hardState: HardState },
     jobs: DiskJobs,
@@ -61,7 +61,7 @@ export class SavedState {
     const position = stateSlotPosition(counter);
     this.#jobs.run({ kind: "write_slot", name: STATE_FILE, position, bytes }, (error) => {
       if (error?.kind === "no_space") {
-        // A copy-on-write file system needs room even for this. A newer state includes everything that this one states.
+        // On a copy-on-write file system even an overwrite needs free space. Only the newest state has to be retried.
         this.#space.makeRoom();
         if (counter === this.#counter) this.#unsaved = state;
         return then(false);
@@ -75,7 +75,7 @@ export class SavedState {
   retry(): void {
     const state = this.#unsaved;
     if (state === undefined) return;
-    // Use the same slot again: the other one contains the last state that was saved.
+    // Retry in the same slot of the `state` file: the other slot holds the last durable state.
     this.#counter += 1;
     this.save(state);
   }

@@ -19,7 +19,7 @@ export class Scrubber {
   readonly #manifest: ManifestOwner;
   readonly #failed: (error: FileError, segment?: LiveSegment) => undefined;
 
-  /** @param options.failed Called when a file is damaged or cannot be read. Without a segment, the file is the base. */
+  /** @param options.failed Called when a file is damaged or cannot be read. Without a segment, the file is the base snapshot. */
   constructor(options: {
     readonly segments: SegmentSet;
     readonly clusterId: string;
@@ -35,7 +35,7 @@ export class Scrubber {
   }
 
   /**
-   * Verifies the next sealed segment, and after the last of them the base. Does nothing while another file is being
+   * Verifies the next sealed segment, and after the last of them the base snapshot. Does nothing while another file is being
    * verified.
    */
   next(): void {
@@ -63,8 +63,8 @@ export class Scrubber {
   }
 
   /**
-   * Verifies the base, unless another file is being verified. A damaged base stops the node: no other file contains the
-   * state at its index, and it cannot be used to fill another node.
+   * Verifies the base snapshot, unless another file is being verified. A damaged base stops the node: no other file contains the
+   * state at its index, and it cannot be used to re-sync another node.
    */
   base(): void {
     const { base } = this.#manifest.current;
@@ -74,7 +74,7 @@ export class Scrubber {
     this.#isBusy = true;
     this.#jobs.run({ kind: "verify_base", name: fileName(base.sequence, "base") }, (error) => {
       this.#isBusy = false;
-      // The base may have been replaced during the job.
+      // The base snapshot may have been replaced during the job.
       if (error === undefined || this.#manifest.current.base !== base) return undefined;
       return this.#failed(error);
     });

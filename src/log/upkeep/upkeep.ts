@@ -1,5 +1,5 @@
-// Background work of the log: it prepares the next segment, writes the index and delta of sealed segments, and merges deltas
-// into the base. Jobs run one at a time on another thread. Each can be interrupted and run again.
+// Background work of the log: it prepares the next segment, writes the index and delta of sealed segments, and merges deltas into
+// the base snapshot. Jobs run one at a time on another thread. Each can be interrupted and run again.
 
 import { assert } from "../../lib/assert.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
@@ -116,14 +116,14 @@ export class Upkeep {
   }
 
   /**
-   * With less free space than this, the node refuses new records. Reclaiming space may need a second base beside the present
-   * one.
+   * With less free space than this, the node refuses new records. Reclaiming space may need a second base snapshot beside the
+   * present one.
    */
   get reserveBytes(): number {
     return this.#limits.reserveBytes + (this.manifest.current.base?.bytes ?? 0);
   }
 
-  /** The last index that the base includes. */
+  /** The last index that the base snapshot includes. */
   get baseIndex(): number {
     return this.manifest.current.base?.lastIndex ?? 0;
   }
@@ -156,9 +156,9 @@ export class Upkeep {
   }
 
   /**
-   * The files from which another node can be filled: archives, and the segments that have an index, without a gap after the
-   * compaction point. Undefined if there are none. Reclaiming may remove these files later, so the caller must open them in
-   * the same turn of the event loop.
+   * The files from which another node can be re-synced: archives, and the segments that have an index, without a gap after the
+   * compaction point. Undefined if there are none. Reclaiming may remove these files later, so the caller must open them in the
+   * same turn of the event loop.
    */
   offer(): OfferedFiles | undefined {
     const { compacted } = this.#segments;
@@ -189,7 +189,7 @@ export class Upkeep {
     );
     this.jobs.run({ kind: "remove_files", names }, (error) => {
       if (error !== undefined) return this.#jobFailed(error);
-      // The next manifest does not have to name them.
+      // The next manifest does not have to list the deleted files.
       const { incoming } = this.manifest.current;
       this.manifest.note({ incoming: incoming.filter((sequence) => !gone.has(sequence)) });
       return undefined;
@@ -221,7 +221,7 @@ export class Upkeep {
     };
   }
 
-  /** Replaces a damaged segment by its repaired copy, which has an index and a delta. */
+  /** Replaces a damaged segment by its repaired copy, which has an index and a state delta. */
   replaceSegment(old: LiveSegment, fresh: LiveSegment, then: () => void): void {
     const { sequence } = fresh;
     fresh.isDerived = true;
@@ -260,8 +260,8 @@ export class Upkeep {
       .filter(({ kind, sequence }) => kind === "log" && !incoming.includes(sequence));
     const underived = this.#underived.filter((segment) => !dropped.includes(segment));
     this.#underived.splice(0, this.#underived.length, ...underived);
-    // Every manifest from before has a lower number now, also one that is put back from an old copy. It would bring back the
-    // entries that are dropped here, so the next start must recognise it: the saved state has the new number, too.
+    // Raise `nextSequence`, and save it with the Raft state too. Recovery can then recognise an older manifest that was restored
+    // from a copy, which would bring back the entries that are truncated here.
     this.manifest.allocate();
     const openFrom = (this.#spare ?? this.#preparing)?.sequence ?? this.manifest.nextSequence;
     this.manifest.change({ segments: kept.map(sealedOf), openFrom }, () => {
@@ -272,7 +272,7 @@ export class Upkeep {
   }
 
   /**
-   * Starts background work that is due. @param appliedIndex Indexes and deltas are written only for segments that are
+   * Starts background work that is due. @param appliedIndex Indexes and state deltas are written only for segments that are
    * applied and synced.
    */
   maintain(appliedIndex: number, syncedIndex: number): void {
@@ -294,7 +294,7 @@ export class Upkeep {
 
   #prepareSpare(): void {
     if (this.#spare !== undefined || this.#preparing !== undefined) return;
-    // Without this check it would be tried again in every turn in which a write waits for the spare.
+    // Without this check, preallocation on a full disk would be retried in every turn while a write waits for a segment.
     if (this.space.freeBytes < this.#limits.segmentBytes) return;
     const header = newSegmentHeader(
       this.manifest.allocate(),
@@ -440,7 +440,7 @@ export class Upkeep {
         return undefined;
       }
       if (error !== undefined) return this.#jobFailed(error);
-      assert(result?.base !== undefined, "A merge gives a base");
+      assert(result?.base !== undefined, "A merge must return a base");
       const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
       this.manifest.change({ base }, () => {
         this.#isMerging = false;

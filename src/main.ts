@@ -58,7 +58,7 @@ const STOP_DRAIN_MS = 5000;
 const STOP_POLL_MS = 5;
 /** Milliseconds that a single node waits to become ready before it listens anyway. */
 const START_READY_MS = 2000;
-/** Bytes that keys may take beyond twice this node's own limit: other nodes may have accepted keys under a higher one. */
+/** Memory that keys may take beyond twice this node's limit: another leader may have accepted keys under a higher limit. */
 const KEY_MEMORY_EXTRA_BYTES = 64 << 20;
 /** Milliseconds between two polls for messages from peers, while a new node joins or forms its cluster. */
 const FORMING_MS = 20;
@@ -208,7 +208,7 @@ async function start(
   });
   const first = await openNode(node, logger, startedMs);
   const probe = (): NodeProbe => {
-    assert(node.live !== undefined, "Only a node that serves is measured");
+    assert(node.live !== undefined, "Metrics need an open log");
     return new NodeProbe(node.live.broker, disk.kind, disk.syncLatencyUs);
   };
   const metrics = lazyMetrics(probe, http, () => renewal.certificates);
@@ -223,7 +223,7 @@ async function start(
     node.tick();
     http.tick();
     const { live } = node;
-    // The metrics library is loaded once the node is ready, so that it does not delay that.
+    // The metrics library is loaded once the node is ready, so that it does not delay startup.
     if (!isMeasured && live?.replica.isReady === true) {
       isMeasured = true;
       metrics().catch((error: unknown) => die(logger, error));
@@ -273,8 +273,8 @@ async function listen(
 }
 
 /**
- * Handles the signals of the process from now on. The caller replaces the two functions of the result as soon as a signal has
- * more to do.
+ * Installs the signal handlers. The caller replaces the returned `leave` and `renew` once the node has something to shut down or
+ * to reload.
  */
 function handleSignals(config: Config, logger: Logger) {
   const signals = {
@@ -518,7 +518,7 @@ async function stateOf(
     nodeId,
   );
   node.open();
-  assert(node.live !== undefined, "A single node waits for nobody");
+  assert(node.live !== undefined, "A single node must open its log at once");
   const { replica, broker } = node.live;
   const state = broker.stateHash();
   replica.detach();

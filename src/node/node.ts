@@ -1,4 +1,4 @@
-// The life of a node in one process: it finds its cluster, recovers its log, and opens the log again when a snapshot from the leader has
+// The lifecycle of a node: it finds its cluster, recovers its log, and reopens the log when a snapshot from the leader has
 // replaced the files. It has no timers: the program and the simulators drive this class by calling `turn` and `tick`.
 
 import { Broker, type BrokerTuning } from "../broker/mod.ts";
@@ -24,7 +24,7 @@ export interface NodeTuning extends Tuning {
   readonly broker?: Partial<BrokerTuning>;
 }
 
-/** What a node is told about its cluster. */
+/** The cluster settings of a node. */
 interface NodeClusterOptions extends ClusterOptions {
   /** Nodes that found the cluster together, this one included. */
   readonly founders: readonly ListedNode[];
@@ -38,7 +38,7 @@ export interface LiveNode {
   readonly broker: Broker;
 }
 
-/** What a node is made of. */
+/** The dependencies and settings of a node. */
 export interface NodeOptions
   extends Omit<ReplicaOptions, "identity" | "joining" | "cluster" | "tuning"> {
   readonly nodeId: string;

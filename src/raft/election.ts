@@ -40,7 +40,7 @@ function tickLeader(state: RaftState, owed: Owed): void {
   broadcastHeartbeat(state, owed);
 }
 
-/** Whether a majority has been heard from since the last check. Resets the marks, so that the next check starts anew. */
+/** Whether a majority has been heard from since the last check. Clears the `isActive` flags for the next check. */
 function hasActiveQuorum(state: RaftState): boolean {
   const outcome = voteOutcome(
     state.configuration,
@@ -136,7 +136,7 @@ export function takeVoteReply(state: RaftState, owed: Owed, reply: VoteReply): v
       : // A granted pre-vote names the term that was asked for; any other answers an earlier request.
         state.role === "preCandidate" && (reply.isRejected || reply.term === state.term + 1);
   if (!isAsked) return;
-  // An entry that is committed there is committed here too, if this log has the same entry (log matching).
+  // An entry that the voter has committed is committed here too, if this log has the same entry (log matching).
   if (reply.isRejected && state.terms.at(reply.commitIndex) === reply.commitTerm)
     commitTo(state, reply.commitIndex);
   noteVote(state, owed, reply.from, !reply.isRejected);

@@ -1,7 +1,7 @@
 // Messages between nodes for consensus. They carry positions in the log, never its bytes: the driver sends the entries of an
 // `append` along with it, as they are on disk.
 
-/** Limit of runs of terms in one append. A log with more changes of leader is sent in several messages. */
+/** Maximum number of terms that one append spans. A log with more changes of leader is sent in several messages. */
 export const RUNS_MAX = 10_000;
 
 /** Entries from `index` on are of `term`, until the next run begins. */
@@ -42,7 +42,7 @@ export interface AppendReply extends Envelope {
 /** A heartbeat. An answer with this `round` or a later one confirms that the sender still led when the round began. */
 export interface HeartbeatMessage extends Envelope {
   readonly kind: "heartbeat";
-  /** Never above the index up to which the follower's log is known to match. */
+  /** The leader's commit index, capped at the index up to which the follower's log is known to match. */
   readonly commitIndex: number;
   readonly round: number;
 }
@@ -91,7 +91,7 @@ export interface ReadIndexMessage extends Envelope {
   readonly context: number;
 }
 
-/** The answer: the read may be answered once `index` is applied. */
+/** The leader's reply to a ReadIndex request: the follower may serve the read once `index` is applied. */
 export interface ReadIndexReply extends Envelope {
   readonly kind: "readIndexReply";
   readonly context: number;

@@ -22,7 +22,7 @@ export class Progress {
   isActive: boolean;
   /** Index of the snapshot that is being transferred; 0 for none. */
   pendingSnapshot = 0;
-  /** Nothing is sent until the follower answers. */
+  /** Whether sending is paused until the follower answers. */
   isFlowPaused = false;
   /** An append should be sent, even without entries: the commit index moved, or the leader needs an answer. */
   isAppendDue = false;
@@ -61,7 +61,7 @@ export class Progress {
     return this.state === "snapshot" || this.isFlowPaused;
   }
 
-  /** Makes an append due. Does nothing while sending is paused: the event that ends the pause calls this again. */
+  /** Schedules an append to the follower. Does nothing while sending is paused: the end of the pause calls this again. */
   wantAppend(): void {
     if (!this.isPaused) this.isAppendDue = true;
   }

@@ -1,4 +1,4 @@
-// The result of one step: what the driver must do now.
+// The result of one Raft step: what the caller (the driver) must persist, send and apply.
 
 import type { RaftMessage } from "./messages.ts";
 import type { RaftState } from "./state.ts";

@@ -116,7 +116,7 @@ export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply
   // The follower may have installed another snapshot than the last one offered. The log still has all entries that follow
   // it.
   else if (progress.matchIndex >= state.compactedIndex) progress.becomeReplicate();
-  // It installed the snapshot, but the log has been compacted beyond that since: it needs another one.
+  // The follower installed the snapshot, but the log has since been compacted past it: another snapshot is needed.
   else if (progress.matchIndex >= progress.pendingSnapshot) progress.becomeProbe();
   if (!advanceCommit(state, owed) && progress.lacksCommit(state.commitIndex)) progress.wantAppend();
   if (reply.from === state.transferee) finishTransfer(state, owed);
@@ -145,7 +145,7 @@ export function takeHeartbeatReply(state: RaftState, owed: Owed, reply: Heartbea
   progress.isFlowPaused = false;
   if (progress.matchIndex < state.lastIndex || progress.state === "probe") progress.wantAppend();
   confirmRound(state, owed, reply.from, reply.round);
-  // A target that had not applied all committed entries ignored the request to start an election: send it again.
+  // A transfer target ignores `timeoutNow` until it has applied all committed entries, so send the message again.
   if (reply.from === state.transferee) finishTransfer(state, owed);
 }
 

@@ -38,7 +38,7 @@ export function takeSnapshot(state: RaftState, owed: Owed, message: SnapshotMess
     return;
   }
   if (state.terms.at(index) === indexTerm) {
-    // All entries in a snapshot are committed, and so is this log up to there (log matching).
+    // All entries in a snapshot are committed, so this log is committed up to the snapshot's index (log matching).
     commitTo(state, index);
     answerMatch(state, owed, index);
     return;

@@ -293,7 +293,7 @@ export class TermRuns {
     this.#lastIndex = index;
   }
 
-  /** The runs of the entries `(prevIndex, lastIndex]`. */
+  /** The terms of the entries `(prevIndex, lastIndex]`, run-length encoded. */
   slice(prevIndex: number, lastIndex: number): TermRun[] {
     assert(lastIndex <= this.#lastIndex, `There is no entry ${lastIndex} yet`);
     if (prevIndex === lastIndex) return [];

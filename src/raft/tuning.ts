@@ -6,7 +6,7 @@ export interface RaftTuning {
   /** Limits of what is in flight to one follower: bytes of entries, and messages that carry them. */
   readonly inflightBytesMax: number;
   readonly inflightMessagesMax: number;
-  /** Messages that are held back until this node's term and vote are durable. Further ones are dropped, as a network may do. */
+  /** Maximum number of messages held back until the term and vote are durable. Further ones are dropped, as by a network. */
   readonly heldMessagesMax: number;
 }
 

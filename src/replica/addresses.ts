@@ -23,7 +23,7 @@ export function peersOf(
   return peers;
 }
 
-/** Whether the configured list differs from the members of the cluster. It then only supplies addresses. */
+/** Whether the configured node list differs from the cluster's members. If so, the list only supplies addresses. */
 export const isOtherThan = (
   listed: readonly PeerAddress[],
   { members }: Pick<Membership, "members">,

@@ -94,7 +94,7 @@ export interface SealedEntry {
   readonly index: number;
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Position of its header in `bytes`. */
+  /** Position of the entry's header in `bytes`. */
   readonly at: number;
   /** The slab that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
   readonly slab: Slab | undefined;
@@ -106,7 +106,7 @@ export class UnappliedEntries {
   readonly #header = newEntryHeader();
   #bytes = 0;
 
-  /** Bytes of all these entries. */
+  /** Total size of the entries that are not applied yet. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -139,11 +139,11 @@ export class UnappliedEntries {
     return count === 0 ? undefined : chainOf(this.#header);
   }
 
-  /** The entry `index`, and the position of the entry before it, which is `applied` when that one is applied already. */
+  /** For a truncation at `index`: the first entry to remove, and the last one to keep (`applied` if it is already applied). */
   cutAt(index: number, applied: ChainEnd): { readonly first: SealedEntry; readonly end: ChainEnd } {
     const at = this.#at(index);
     const first = this.#entries[at];
-    assert(first !== undefined && first.index === index, `Entry ${index} is not applied`);
+    assert(first !== undefined && first.index === index, `Entry ${index} must be unapplied`);
     const before = this.#entries[at - 1];
     if (before === undefined) return { first, end: applied };
     readEntryHeader(before.view, before.at, this.#header);

@@ -31,7 +31,7 @@ const PADDING_BYTES = 8;
 /** Gives each entry its index and term. */
 type Proposer = Pick<Consensus, "propose">;
 
-/** Keeps each entry from the moment at which it is sealed. */
+/** Receives each log entry as soon as it is sealed (closed, with its index and term). */
 interface SealedEntries {
   add(entry: SealedEntry): void;
 }
@@ -45,11 +45,11 @@ interface OpenChunk {
   bytes: number;
 }
 
-/** The open entry, the open write, and the writes that wait for the disk. */
+/** Batches requests into log entries, and entries into disk writes. The entry and write being filled are called open. */
 export class Batcher {
   /** Writes that are closed and wait for the disk. */
   readonly queue: SealedWrite[] = [];
-  /** Requests accepted so far: shows whether more are arriving. */
+  /** Number of requests accepted so far. A rising count shows that more requests are arriving. */
   added = 0;
   readonly #tail: TailBuffer;
   readonly #writeBytesMax: number;
@@ -59,7 +59,7 @@ export class Batcher {
   /** The last entry that was sealed. */
   #chain: ChainEnd;
 
-  // The open write.
+  // The buffer of the write that is being filled.
   #slab: Slab | undefined;
   #writeStart = 0;
   /** Where the open write must end: limited by its slab and by the largest write. */
@@ -67,10 +67,10 @@ export class Batcher {
   #writeEntries = 0;
   #writeFirstIndex = 0;
   #writePreviousChecksum = 0;
-  /** Where the next entry begins. */
+  /** Position in the write buffer at which the next entry begins. */
   #entryStart = 0;
 
-  // The open entry.
+  // State of the entry that is being filled.
   #isOpen = false;
   #dataEnd = 0;
   #timestampMs = 0;
@@ -120,7 +120,7 @@ export class Batcher {
     return !this.#isOpen && this.#slab === undefined && this.queue.length === 0;
   }
 
-  /** Time of the open entry. */
+  /** Timestamp of the entry that is being filled. */
   get timestampMs(): number {
     assert(this.#isOpen, "An entry is open");
     return this.#timestampMs;
@@ -373,7 +373,7 @@ export class Batcher {
     this.queue.push({ ...cut, end: first.at, entryCount, chain: end });
   }
 
-  /** Moves the data of each chunk together. */
+  /** Reorders the records of the open entry, so that those of each partition are contiguous. */
   #gather(slab: Slab, dataStart: number): void {
     const bytes = this.#dataEnd - dataStart;
     if (this.#scratch.length < bytes)

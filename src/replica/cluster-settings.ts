@@ -19,7 +19,7 @@ export class ClusterSettings {
   readonly #wanted: ReplicaOptions["settings"];
   /** Version of the data format that `meta.json` states. */
   #format: number;
-  /** Entries up to this index may raise the level, and must be applied before it is raised again. */
+  /** Entries up to this index may raise the feature level, and must be applied before it is raised again. */
   #proposedIndex = 0;
 
   /** @param wanted Settings that this node proposes when it becomes the leader. */
@@ -55,14 +55,14 @@ export class ClusterSettings {
       idempotencyKeysMax !== wanted.idempotencyKeysMax
     )
       changes.push({ kind: "settings", ...wanted });
-    // A learner may run an older version.
+    // Raise the feature level at once only if this node is the sole member: even a learner may run an older version.
     if (membership.members.length === 1 && self.featureLevel > featureLevel)
       changes.push({ kind: "featureLevel", level: self.featureLevel });
     if (changes.length > 0) this.#writes.propose(changes);
     this.#proposedIndex = raft.lastIndex;
   }
 
-  /** Raises the level as far as every member supports it. From then on, nodes of older versions cannot join. */
+  /** Raises the feature level as far as every member supports it. From then on, nodes of older versions cannot join. */
   raiseLevel(appliedIndex: number): void {
     const { isSavingMembership, logger, membership, raft, self } = this.#consensus;
     const { featureLevel } = this.#state;

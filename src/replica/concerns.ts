@@ -25,7 +25,7 @@ class WideWaiters {
     this.unconfirmed = new ProduceWaiters(capacity);
   }
 
-  /** The index up to which enough of these voters have synced. */
+  /** The highest log index that enough voters have synced to satisfy this write concern. */
   reached(voters: readonly string[], matchOf: (nodeId: string) => number): number {
     if (voters.length === 0) return Number.POSITIVE_INFINITY;
     const wanted = this.#voters === "all" ? voters.length : Math.min(this.#voters, voters.length);
@@ -90,14 +90,14 @@ export class Concerns {
     return concern <= Math.floor(voters / 2) + 1 ? this.#majority : this.#some.unapplied;
   }
 
-  /** This node's log is durable up to `syncedIndex`. */
+  /** Called when this node's log is durable up to `syncedIndex`: answers the requests that wait only for the leader. */
   synced(syncedIndex: number, commitIndex: number, sink: ProduceSink): void {
     if (this.#leader.size === 0) return;
     this.#leader.wake(Math.min(syncedIndex, commitIndex), SYNCED.yes, sink);
     this.#leader.wake(syncedIndex, SYNCED.no, sink);
   }
 
-  /** Everything up to `appliedIndex` is committed and applied. */
+  /** Called when the log is committed and applied up to `appliedIndex`: answers the requests that wait for a majority. */
   applied(appliedIndex: number, sink: ProduceSink): void {
     this.#majority.wake(appliedIndex, SYNCED.yes, sink);
     for (const { unapplied, unconfirmed } of [this.#all, this.#some])

@@ -13,7 +13,7 @@ import { PeerPositions } from "./positions.ts";
 import type { RecoveredState } from "./recovered-state.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
-/** Consequences of an input for the rest of the replica, in the order in which they are called. */
+/** Callbacks by which a Raft step acts on the rest of the replica, in the order in which they are called. */
 export interface RaftEffects {
   /** This node is no longer the leader. */
   readonly lose: () => void;
@@ -21,7 +21,7 @@ export interface RaftEffects {
   readonly truncate: (index: number) => void;
   /** A majority has confirmed the leadership: the read with the id `context` may be answered once `index` is applied. */
   readonly confirmRead: (context: number, index: number) => void;
-  /** The leader offers its files up to `index`. */
+  /** The leader offers a snapshot: its log files up to `index`. */
   readonly takeOffer: (from: string, index: number) => void;
   /** Raft cannot confirm the leadership for the linearizable read with the id `context`. */
   readonly failRead: (context: number) => void;
@@ -84,7 +84,7 @@ export class Consensus {
       electionTicks: cluster.electionTicks,
       heartbeatTicks: cluster.heartbeatTicks,
       random: options.random(),
-      // Under another incarnation this node may have voted or acknowledged entries without knowing it now: it must not vote.
+      // A node whose data directory was replaced may have forgotten its votes and acknowledgements, so it must not vote.
       isFenced: !isMember(hardState.membership, this.self),
       ...tuning?.raft,
     });
@@ -117,7 +117,7 @@ export class Consensus {
     return Math.min(this.raft.commitIndex, this.log.syncedIndex);
   }
 
-  /** Gives Raft an input, and does what follows from it. */
+  /** Passes an input to the Raft state machine, and carries out the resulting actions. */
   drive(input: RaftInput): RaftReady {
     const ready = step(this.raft, input);
     if (ready.lostLeadership === true) this.#effects.lose();
@@ -156,14 +156,14 @@ export class Consensus {
     this.transport.send(to, "urgent", [encodeControl(message, this.clock.wallMs())]);
   }
 
-  /** Asks for a turn. Further calls before it begins have no effect. */
+  /** Schedules a turn (one iteration of the replica's loop). Further calls before it begins have no effect. */
   wantTurn(): void {
     if (this.#isTurnRequested) return;
     this.#isTurnRequested = true;
     this.#requestTurn();
   }
 
-  /** A turn begins: from now on, `wantTurn` asks for another one. */
+  /** Called at the start of each iteration of the replica's loop, so that `wantTurn` can schedule the next one. */
   turnBegins(): void {
     this.#isTurnRequested = false;
   }

@@ -6,7 +6,7 @@ import { isAlone } from "../model/cluster.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Joining, ReplicaOptions } from "./options.ts";
 
-/** Election timeouts for which a node that joined a new cluster leaves the first election to the founder. */
+/** Number of election timeouts for which a member of a new cluster waits, so that the founding node is elected first. */
 const TIMEOUTS_FOR_FOUNDER = 10;
 
 /** The elections of one node. */
@@ -14,9 +14,9 @@ export class Elections {
   readonly #consensus: Consensus;
   readonly #joining: Joining | undefined;
   readonly #random: () => number;
-  /** Ticks for which this node still waits for the founder. */
+  /** Remaining ticks for which this node leaves the first election to the node that founded the cluster. */
   #ticksLeft: number;
-  /** Voters that could be reached when this node last stood for election. */
+  /** Number of voters that could be reached when this node last stood for election. */
   #votersAsked = 0;
 
   constructor(consensus: Consensus, { cluster, joining, random }: ReplicaOptions) {

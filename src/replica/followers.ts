@@ -25,7 +25,7 @@ export class Followers {
     this.#catchUpBytes = catchUpBytes;
   }
 
-  /** Sends every follower what it may get now. */
+  /** Sends each follower the entries that it lacks, as far as flow control allows. */
   replicate(): void {
     const { raft } = this.#consensus;
     if (raft.role !== "leader") return;
@@ -35,7 +35,7 @@ export class Followers {
   #serve(to: string): void {
     const { raft, log, transport, tuning } = this.#consensus;
     if (this.#reading.has(to) || !transport.link(to).isConnected) return;
-    // Entries that are not submitted to this node's disk yet are not in the tail buffer that is read here either.
+    // Only entries that were submitted to this node's disk can be read from the tail buffer and sent.
     const placedIndex = log.placedEnd.index;
     for (let i = 0; i < tuning.appendsPerTurnMax; i++) {
       const next = nextAppend(raft, to);
@@ -84,13 +84,13 @@ export class Followers {
     const done = (span: EntrySpan | undefined): void => {
       this.#reading.delete(to);
       if (span === undefined) return;
-      // Turns have passed during the read: the entries may no longer be needed.
+      // Raft's state may have changed during the disk read: the follower may no longer need these entries.
       const next = raft.role === "leader" && raft.term === term ? nextAppend(raft, to) : undefined;
       if (next?.kind === "append" && next.prevIndex === prevIndex) this.#send(to, prevIndex, span);
       log.entries.release(span);
       this.#consensus.wantTurn();
     };
-    // Damaged bytes are reported where they are found: that stops the node or starts a repair.
+    // The log reader reports damage itself, which stops the node or starts a repair.
     reading.then(done, () => done(undefined));
   }
 
@@ -99,7 +99,7 @@ export class Followers {
     const lastIndex = span === undefined ? prevIndex : span.lastIndex;
     const parts = [encodeRaft(makeAppend(raft, to, prevIndex, lastIndex), clock.wallMs())];
     for (const { bytes, start, end } of span?.slices ?? []) parts.push(bytes.subarray(start, end));
-    // Appends keep their order among themselves: an empty one refers to those before it.
+    // All appends use one priority, so that they stay in order: an empty append refers to the ones before it.
     if (!transport.send(to, "bulk", parts)) return false;
     this.#consensus.drive({ kind: "sent", to, prevIndex, lastIndex, bytes: span?.bytes ?? 0 });
     return true;

@@ -35,13 +35,13 @@ export interface FormingOptions {
   readonly tuning?: Partial<ReplicaTuning>;
 }
 
-/** What another empty node has reported. */
+/** What another node without a cluster has reported about itself. */
 interface EmptyPeer {
   readonly hello: PeerHello;
   readonly isBootstrap: boolean;
 }
 
-/** Sent in place of the list by a node that is not empty. It equals no other node's list. */
+/** Sent instead of the node list by a node that has quarantined its data. It matches no other node's list. */
 const NO_LIST = "";
 
 /** One node without a cluster, until it belongs to one. */
@@ -54,7 +54,7 @@ export class Forming {
   readonly #tuning: ReplicaTuning;
   readonly #list: string;
   readonly #empty = new Map<string, EmptyPeer>();
-  /** The differing list that each node reported last, and that was logged. */
+  /** The last mismatching node list of each peer, kept so that each mismatch is logged once. */
   readonly #otherLists = new Map<string, string>();
   #askedMs = Number.NEGATIVE_INFINITY;
   #saidMs = Number.NEGATIVE_INFINITY;
@@ -104,10 +104,10 @@ export class Forming {
       logger.info("joining_cluster", { node: from.nodeId, cluster_id: message.clusterId });
       this.#join(message.clusterId, message.membership);
     } else if (message.kind !== "empty") {
-      // A message of a cluster that this node does not belong to.
+      // Ignore all other messages: they concern a cluster that this node does not belong to.
     } else if (message.nodes === NO_LIST || message.nodes !== this.#list) {
       this.#empty.delete(from.nodeId);
-      // A node repeats this several times a second: log it once.
+      // A peer repeats its node list several times a second: log a mismatch only once.
       if (this.#otherLists.get(from.nodeId) === message.nodes) return;
       this.#otherLists.set(from.nodeId, message.nodes);
       if (message.nodes === NO_LIST) logger.warn("peer_lost_data", { node: from.nodeId });

@@ -18,7 +18,7 @@ const NO_QUORUM = refuse(
   "Too many uncommitted bytes wait for a majority of the nodes",
 );
 
-/** What one node accepts at the moment. */
+/** Admission control: decides whether this node currently accepts reads and writes. */
 export class Gate {
   /** Whether this node may answer reads: after its start, it has applied everything that the leader had committed. */
   isReady = false;

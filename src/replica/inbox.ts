@@ -15,7 +15,7 @@ import type { PeerHello } from "./ports.ts";
 import type { Transfers } from "./transfers.ts";
 import type { Writes } from "./writes.ts";
 
-/** The parts of a replica that messages concern. */
+/** The components of a replica that handle messages from peers. */
 interface Receivers {
   readonly consensus: Consensus;
   readonly time: LogClock;
@@ -25,7 +25,7 @@ interface Receivers {
   readonly healing: Healing;
 }
 
-/** Connections and messages of peers. */
+/** Dispatches the connection events and messages of peers. */
 export class Inbox {
   readonly #to: Receivers;
   readonly #incarnations: Incarnations;
@@ -129,7 +129,7 @@ export class Inbox {
 
 const isCandidacy = ({ kind }: RaftMessage): boolean => kind === "vote" || kind === "preVote";
 
-/** Votes and acknowledgements. They count only from the incarnation of a node that the membership states. */
+/** Whether a message is a vote or an acknowledgement. These count only if the sender's incarnation is in the membership. */
 const isCounted = ({ kind }: RaftMessage): boolean =>
   kind === "appendReply" ||
   kind === "heartbeatReply" ||

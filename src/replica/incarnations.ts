@@ -115,12 +115,12 @@ export class Incarnations {
     }
   }
 
-  /** Notes and tells how far logs are durable. Call at each round of upkeep. */
+  /** Records the members' durable log indexes and reports this node's own. Call periodically. */
   tick(now: number): void {
     const { durableCommit, tuning } = this.#consensus;
     this.noteAcknowledged();
     const isDue = now - this.#toldMs >= tuning.positionTellMs;
-    // A new position is sent at once: until then only the leader knows it, and the next leader would accept an old copy.
+    // Report a new durable index at once: otherwise only the leader knows it, and its successor could not detect stale data.
     if (isDue || durableCommit > this.#toldIndex) this.#tellMembers(durableCommit);
     this.#toldIndex = durableCommit;
     if (!isDue) return;

@@ -65,9 +65,7 @@ export class Intake {
     return count === 0 ? undefined : { end, count };
   }
 
-  /**
-   * Whether the last header's entry is valid to its last byte. No checksum covers the padding at its end, which must be zeros.
-   */
+  /** Whether the entry whose header was just read is intact. Its padding has no checksum, and must be all zeros. */
   #holds(bytes: Uint8Array, view: DataView, at: number): boolean {
     const header = this.#header;
     if (!verifyEntry(bytes, at, header)) return false;

@@ -4,11 +4,11 @@ import type { Consensus } from "./consensus.ts";
 import { PeerClocks } from "./peer-clocks.ts";
 import type { Clock } from "./ports.ts";
 
-/** The log's time runs faster or slower by at most this share, to approach the wall clock. */
+/** The clock for log timestamps runs faster or slower by at most this fraction, to approach the wall clock. */
 const STEERING = 0.1;
 /**
- * The same when the log's time is far from a trusted wall clock. Keys and locks expire by the log's time: at these speeds, each
- * of them lives at least half and at most twice as long as its time to live.
+ * Faster corrections, used when the log's clock is far from a trusted wall clock. Keys and locks expire by the log's clock: at
+ * these rates, each lasts at least half and at most twice its time to live.
  */
 const CATCH_UP = 1;
 const FALL_BACK = 0.5;

@@ -65,7 +65,7 @@ export class Members {
     if (raft.role !== "leader") return;
     const member = membership.members.find((known) => known.nodeId === hello.nodeId);
     if (member === undefined || member.incarnation === hello.incarnation) return;
-    // From now on, what the earlier incarnation had acknowledged does not count.
+    // The peer has lost its data, so its earlier acknowledgements no longer count.
     this.#consensus.forget(hello.nodeId);
     this.tick();
   }
@@ -81,7 +81,7 @@ export class Members {
     this.#transfers.offerByPriority();
   }
 
-  /** Brings the membership's data of one member up to date. True: a change was proposed. */
+  /** Updates one member's record in the membership, if it is out of date. Returns whether a change was proposed. */
   #mend(member: Member): boolean {
     const { membership, transport, identity } = this.#consensus;
     const { nodeId } = member;
@@ -189,7 +189,7 @@ export class Members {
   add(request: {
     readonly nodeId: string;
     readonly address: string;
-    /** When left out: one port above the port for peers, until the node reports its own URL. */
+    /** Base URL of the node's HTTP API. Default: its peer port plus one, until the node reports its own URL. */
     readonly httpUrl?: string | undefined;
     readonly priority?: number | undefined;
   }): Promise<Result<Changed & { readonly isVoter: boolean }, Refusal>> {

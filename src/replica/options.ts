@@ -1,4 +1,4 @@
-// What a replica is made of: its ports, its settings, and the identity of its data directory.
+// The options of a replica: its dependencies, its settings, and the identity of its data directory.
 
 import type { Logger } from "../lib/logger.ts";
 import type { LoopTrace } from "../lib/loop-trace.ts";
@@ -37,7 +37,7 @@ export interface ReplicaOptions {
   readonly sink: ProduceSink;
   readonly requestTurn: RequestTurn;
   readonly logger: Logger;
-  /** Records which part of a turn is running. */
+  /** Records which phase of the replica's loop is running, for the event-loop watchdog. */
   readonly trace?: LoopTrace;
   readonly limits: LogLimits;
   readonly cluster: ClusterOptions;

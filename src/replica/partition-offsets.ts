@@ -1,4 +1,4 @@
-// Answers by the keys of the log (`partitionKey`) which offsets of a partition exist, as far as this node has applied.
+// Looks up the applied start and end offsets of a partition by its `partitionKey`.
 
 import { partitionKey } from "../log/mod.ts";
 import type { Topic, TopicsState } from "../topics/mod.ts";

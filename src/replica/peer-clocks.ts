@@ -3,7 +3,7 @@
 
 import type { Clock } from "./ports.ts";
 
-/** The last message of each peer. */
+/** Tracks when each peer last sent a message, and the wall-clock time that it reported. */
 export class PeerClocks {
   readonly #clock: Clock;
   readonly #agreeMs: number;

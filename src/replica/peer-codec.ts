@@ -33,7 +33,7 @@ export type ControlMessage =
   | { readonly kind: "lacksEntries"; readonly index: number }
   | {
       readonly kind: "wantRecords";
-      /** Number of the repair, repeated in the answer. */
+      /** Id of the repair, which the reply repeats. */
       readonly index: number;
       readonly key: number;
       readonly offset: number;
@@ -58,7 +58,7 @@ export type PeerMessage = { readonly wallMs: number } & (
   | { readonly kind: "control"; readonly control: ControlMessage }
   | {
       readonly kind: "records";
-      /** Number of the repair. */
+      /** Id of the repair that requested these records. */
       readonly repair: number;
       /** First offset of this partition that the peer still has. */
       readonly floor: number;

@@ -10,7 +10,7 @@ export interface Clock {
   suspendedMs?(): number;
 }
 
-/** Asks for a turn soon, after the present one. Several calls before it runs cause one turn. */
+/** Schedules the next turn (iteration) of the replica's loop. Several calls before it runs cause one turn. */
 export type RequestTurn = () => void;
 
 /** What a node says about itself when a connection is made. The transport verifies it before it accepts anything else. */
@@ -18,15 +18,15 @@ export interface PeerHello {
   readonly nodeId: string;
   /** 32 hexadecimal digits; empty for a node that does not belong to a cluster yet. */
   readonly clusterId: string;
-  /** 32 hexadecimal digits, new for every empty or repaired data directory. */
+  /** Id of the node's copy of the data: 32 hexadecimal digits, new for every empty or repaired data directory. */
   readonly incarnation: string;
-  /** Base URL of its HTTP API, without a slash at its end. */
+  /** Base URL of the node's HTTP API, without a trailing slash. */
   readonly httpUrl: string;
-  /** The highest feature level that it supports (`model/features.ts`); 0 for version 0.1.0, which does not send one. */
+  /** The node's highest supported feature level (`model/features.ts`); 0 for version 0.1.0, which sends none. */
   readonly featureLevel: number;
-  /** Last index of its durable log when the connection was made; undefined for version 0.1.0, which does not send it. */
+  /** The node's last durable log index when it connected; undefined for version 0.1.0, which does not send it. */
   readonly lastIndex?: number | undefined;
-  /** Version of its program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
+  /** Version of the node's program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
   readonly version?: string | undefined;
 }
 
@@ -55,7 +55,7 @@ export interface PeerLink {
   readonly hello: PeerHello | undefined;
   /** Bytes that `send` has accepted and the kernel has not. */
   readonly unsentBytes: number;
-  /** Counted since the node started. */
+  /** Bytes sent to the peer since this node started. */
   readonly bytesSent: number;
   readonly bytesReceived: number;
 }

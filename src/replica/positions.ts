@@ -7,11 +7,11 @@ import type { PeerHello } from "./ports.ts";
 
 interface Position {
   readonly incarnation: string;
-  /** Index of an entry that was committed, and durable on that member. It never decreases. */
+  /** The highest index known to be committed and durable on the member. It never decreases. */
   readonly index: number;
 }
 
-/** What one member remembers of the others. */
+/** The durable log index of each other member, as this node remembers it. */
 export class PeerPositions {
   readonly #positions = new Map<string, Position>();
   /** Incarnations that came back with an old copy of their data, with the index that each had reached. */
@@ -23,7 +23,7 @@ export class PeerPositions {
       this.#positions.set(nodeId, { incarnation, index: saved[i] ?? 0 });
   }
 
-  /** The indexes of these members, in their order; 0 for members without a known index. */
+  /** The durable log indexes to persist, in the order of the members; 0 where none is known. */
   save({ members }: Membership): readonly number[] {
     return members.map(({ nodeId, incarnation }) => {
       const position = this.#positions.get(nodeId);
@@ -31,7 +31,7 @@ export class PeerPositions {
     });
   }
 
-  /** The log of a member is committed and durable up to `index`. */
+  /** Records that the log of a member is committed and durable up to `index`. */
   reached({ nodeId, incarnation }: Pick<PeerHello, "nodeId" | "incarnation">, index: number): void {
     const before = this.#positions.get(nodeId);
     if (before?.incarnation === incarnation && before.index >= index) return;

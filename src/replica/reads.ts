@@ -8,7 +8,7 @@ import type { Consensus } from "./consensus.ts";
 interface PendingRead {
   readonly deadlineMs: number;
   askedMs: number;
-  /** Index that must be applied first; undefined until it is known. */
+  /** Log index that must be applied before the read is answered; undefined until the leader has confirmed it. */
   index: number | undefined;
   readonly answer: (outcome: Result<undefined, Refusal>) => void;
 }
@@ -21,7 +21,7 @@ export class Reads {
   readonly #consensus: Consensus;
   #nextContext: number;
 
-  /** @param firstContext Must be above all that this node used before its restart: answers to those may still arrive. */
+  /** @param firstContext First read id. Must exceed all ids used before a restart: replies to those may still arrive. */
   constructor(consensus: Consensus, firstContext: number) {
     this.#consensus = consensus;
     this.#nextContext = firstContext;
@@ -51,7 +51,7 @@ export class Reads {
     this.#ask(context);
   }
 
-  /** A read must wait until `index` is applied. */
+  /** Called when the leader has confirmed a read, which now waits until `index` is applied. */
   confirmed(context: number, index: number): void {
     const read = this.#pending.get(context);
     if (read !== undefined) read.index = Math.min(index, read.index ?? index);

@@ -21,7 +21,7 @@ export interface RecoveredState {
   readonly kv: KvState;
   readonly log: RecoveredLog;
   readonly applier: Applier;
-  /** The saved term, vote and positions, with the newest membership that the log holds. */
+  /** The saved term, vote and durable indexes of the members, with the newest membership in the log. */
   readonly hardState: HardState;
 }
 

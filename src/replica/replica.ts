@@ -56,11 +56,11 @@ const UNKNOWN = refuse(
 
 const ignore = (): void => undefined;
 
-/** What the broker does when the replica's situation has changed. */
+/** Callbacks by which the replica notifies the broker. */
 export interface ReplicaEvents {
   /** This node is no longer the leader, and pending state is dropped. */
   readonly lost: () => void;
-  /** A round of upkeep. */
+  /** Called periodically, so that the broker can do its background work. */
   readonly tick: () => void;
   /** An applied entry created, changed or deleted a topic; not for new records. */
   readonly topicChanged: (topicId: number) => void;
@@ -85,11 +85,11 @@ export class Replica {
   readonly turns: TurnWatch;
   readonly callbacks = new EntryCallbacks();
   readonly readers = new WaitingReaders();
-  /** Entries that were replayed at start-up, for logs and metrics. */
+  /** Number of entries that were replayed at start-up, for logs and metrics. */
   readonly replayedEntries: number;
-  /** Elections that this node has won. */
+  /** Number of elections that this node has won. */
   elections = 0;
-  /** Set by the broker. */
+  /** Callbacks to the broker, which installs them. */
   events: ReplicaEvents = { lost: ignore, tick: ignore, topicChanged: ignore };
   /** Called when the files of this replica were replaced or got a new incarnation: the caller must open a new replica on them. */
   onReplaced: () => void = ignore;
@@ -163,7 +163,7 @@ export class Replica {
     this.#connect();
   }
 
-  /** Connects the parts of this node with what wakes them. */
+  /** Installs the callbacks between the components of this replica. */
   #connect(): void {
     const { consensus, log } = this;
     this.#applier.readers = this.readers;
@@ -266,7 +266,7 @@ export class Replica {
     return this.#incarnations.isRemoved;
   }
 
-  /** Whether the configured node list differs from the members of the cluster. It then only supplies addresses. */
+  /** Whether the configured node list differs from the cluster's members. If so, the list only supplies addresses. */
   get isListOther(): boolean {
     return isOtherThan(this.#options.cluster.addresses, this.membership);
   }
@@ -315,12 +315,12 @@ export class Replica {
     if (this.log.isIdle) this.consensus.wantTurn();
   }
 
-  /** Asks for a turn. Further calls before it begins have no effect. */
+  /** Schedules a turn (one iteration of the replica's loop). Further calls before it begins have no effect. */
   wantTurn(): void {
     this.consensus.wantTurn();
   }
 
-  /** Runs one turn. Throws `FatalError` and `InvariantError`: both stop the node. */
+  /** Runs one iteration of the replica's loop. Throws `FatalError` and `InvariantError`: both stop the node. */
   turn(): void {
     this.consensus.turnBegins();
     if (this.#isDetached) return;
@@ -365,7 +365,7 @@ export class Replica {
     this.#complete();
     if (!this.log.isQuiet) return false;
     this.#isDetached = true;
-    // Waiting readers look again, and then find the next replica.
+    // Wake the waiting readers, so that they retry on the replica that replaces this one.
     this.readers.wakeAll();
     this.healing.close();
     this.reads.close(REPLACED);
@@ -458,7 +458,7 @@ export class Replica {
     if (index > this.raft.appliedIndex) this.consensus.drive({ kind: "applied", index });
   }
 
-  /** Drives elections, the idle frame and background work. Must be called every `tickMs`. */
+  /** Drives elections, background work and the empty write that an idle log gets. Must be called every `tickMs`. */
   tick(): void {
     if (this.#isDetached) return;
     this.turns.begin("elections");
@@ -557,7 +557,7 @@ export class Replica {
     this.batcher.dropOpen();
     const { proposedIndex } = this.consensus;
     const refusal = this.gate.refusalOfOthers;
-    // Requests without a place in the log may be sent to another node. The others may be stored already, and must not be
+    // Requests that have no log index yet may be sent to another node. The others may be stored already, and must not be
     // repeated.
     const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
     this.state.dropPending();

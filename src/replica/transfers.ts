@@ -42,7 +42,7 @@ export class Transfers {
     return saidMs !== undefined && clock.monotonicMs() - saidMs < tuning.fullMs;
   }
 
-  /** Tells the leader that this node's disk is full, so that it offers leadership to another one. */
+  /** Tells the leader that this node's disk is full, so that the leader does not transfer leadership here. */
   tellFull(): void {
     const { log, raft } = this.#consensus;
     const { leaderId } = raft;
@@ -74,7 +74,7 @@ export class Transfers {
     this.#begin(better.nodeId);
   }
 
-  /** Whether the last offer was at least `intervalMs` ago. Then this moment counts as that of the next one. */
+  /** Rate-limits leadership transfers: returns true, and restarts the interval, once `intervalMs` has passed. */
   #isDue(intervalMs: number): boolean {
     const now = this.#consensus.clock.monotonicMs();
     if (now - this.#lastMs < intervalMs) return false;
@@ -119,7 +119,7 @@ export class Transfers {
   }
 
   /**
-   * Transfers leadership to a voter because this node's disk is full or does not respond. Entries that have no place on this
+   * Transfers leadership to a voter because this node's disk is full or does not respond. Entries that cannot be written to this
    * disk cannot be sent either. If there are any, the voter starts its election at once, without them.
    */
   #giveUp(to: string): void {
@@ -137,7 +137,7 @@ export class Transfers {
     this.#consensus.wantTurn();
   }
 
-  /** Whether this node stops as a leader, and another voter can still take over. */
+  /** Whether this leader is shutting down and has yet to hand over leadership to an available voter. */
   get isOwed(): boolean {
     const { raft } = this.#consensus;
     if (!this.#gate.isStopping || raft.role !== "leader") return false;

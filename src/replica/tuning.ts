@@ -1,19 +1,19 @@
-// All thresholds of this module: sizes and times from which on it behaves differently. Production uses `REPLICA_TUNING`. The
-// simulators choose small random values, so that what normally needs high load also happens with a few requests.
+// The sizes and times at which the replica changes its behaviour. Production uses `REPLICA_TUNING`. The simulators choose small
+// random values, so that what normally needs high load also happens with a few requests.
 
 import type { KvTuning } from "../kv/mod.ts";
 import type { RaftTuning } from "../raft/mod.ts";
 import type { TopicsTuning } from "../topics/mod.ts";
 
-/** Thresholds of the engine. */
+/** Size and time thresholds of a replica. */
 export interface ReplicaTuning {
   // -- turns
-  /** A turn that takes longer is logged, at most once in `slowTurnLogMs` milliseconds. */
+  /** An iteration of the replica's loop that takes longer than this is logged, at most once per `slowTurnLogMs`. */
   readonly turnBudgetMs: number;
   readonly slowTurnLogMs: number;
-  /** Waiting readers that one turn wakes, at most. */
+  /** Maximum number of waiting readers that one iteration of the replica's loop wakes. */
   readonly wokenPerTurnMax: number;
-  /** Milliseconds between two rounds of upkeep. */
+  /** Milliseconds between two rounds of background work. */
   readonly upkeepIntervalMs: number;
   /** Milliseconds without a write after which the log gets an empty frame, which states that the last write is durable. */
   readonly idleFrameMs: number;
@@ -27,11 +27,11 @@ export interface ReplicaTuning {
   readonly entryDataBytesMax: number;
   /** Milliseconds that a write waits for requests that are still arriving, at most. */
   readonly gatherMsMax: number;
-  /** Passes of the event loop that bring no request, after which a write does not wait longer. */
+  /** A write stops waiting for more requests after this many event-loop iterations without a new one. */
   readonly emptyPassesMax: number;
   /** Bytes of entries that are not applied. Above this, the leader refuses writes. */
   readonly uncommittedBytesMax: number;
-  /** Committed writes that may wait for more voters than a majority. */
+  /** Maximum number of committed writes that wait for acknowledgements from more than a majority of the voters. */
   readonly unconfirmedMax: number;
   /** Initial capacity of a ring of waiting requests. A power of two. */
   readonly waitersCapacityMin: number;
@@ -40,7 +40,7 @@ export interface ReplicaTuning {
   readonly readsMax: number;
   /** Milliseconds after which a read without a confirmation asks again. */
   readonly readAgainMs: number;
-  /** Milliseconds within which a majority must confirm a refusal. After that, the client gets another error instead. */
+  /** Timeout for a quorum to confirm leadership before a request is refused. After it, the client gets a different error. */
   readonly confirmTimeoutMs: number;
   /** Milliseconds after which a starting node asks again how far the leader has committed. */
   readonly readyTimeoutMs: number;
@@ -50,7 +50,7 @@ export interface ReplicaTuning {
   readonly clocksWaitMs: number;
   /** Clocks that differ by less than this agree. */
   readonly clocksAgreeMs: number;
-  /** Beyond this distance, the log's time approaches the wall clock fast, and a warning is logged every `clockWarnMs`. */
+  /** When the log's clock is further than this from the wall clock, it is corrected fast, with a warning every `clockWarnMs`. */
   readonly clockFarMs: number;
   readonly clockWarnMs: number;
   /** Milliseconds between two offers of leadership by a leader whose disk does not respond or is full. */
@@ -61,7 +61,7 @@ export interface ReplicaTuning {
   readonly positionSaveMs: number;
   /** Milliseconds after which a node tells the others again how far its log is committed and durable, if that is unchanged. */
   readonly positionTellMs: number;
-  /** How often a stopping node tries to hand over leadership. */
+  /** How many times a stopping node tries to hand over leadership. */
   readonly handOversMax: number;
   /** Milliseconds for which a member counts as full, after it has reported that its disk is full. */
   readonly fullMs: number;
@@ -72,11 +72,11 @@ export interface ReplicaTuning {
   readonly formingSayMs: number;
 
   // -- followers
-  /** Bytes of entries in one message. */
+  /** Size limit of the entries in one append message to a follower. */
   readonly appendBytes: number;
-  /** Messages to one follower in one turn. */
+  /** Maximum number of append messages to one follower per iteration of the replica's loop. */
   readonly appendsPerTurnMax: number;
-  /** Pieces of a file that are requested at the same time. */
+  /** Maximum number of file pieces that a follower requests at a time during a re-sync. */
   readonly piecesUnderWayMax: number;
   /** Milliseconds after which a piece that has not arrived is requested again. */
   readonly pieceAgainMs: number;
@@ -84,7 +84,7 @@ export interface ReplicaTuning {
   readonly offerAgainMs: number;
   /** Files are sent only if they are at most this many times as large as the entries that the follower lacks. */
   readonly filesPerEntriesMax: number;
-  /** Milliseconds between two checks whether files are worth sending. */
+  /** Milliseconds between two checks whether a lagging follower should get files instead of entries. */
   readonly filesLookMs: number;
   /** Milliseconds without progress after which a transfer of files has failed. */
   readonly filesGiveUpMs: number;
@@ -142,7 +142,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   piecesUnderWayMax: 8,
   pieceAgainMs: 2000,
   offerAgainMs: 3000,
-  // Files are only written, not applied, which costs less.
+  // Files cost a follower less than entries: it only writes them, and does not apply them.
   filesPerEntriesMax: 2,
   filesLookMs: 500,
   filesGiveUpMs: 30_000,

@@ -7,9 +7,9 @@ import { LoopTrace } from "../lib/loop-trace.ts";
 import type { Clock } from "./ports.ts";
 import type { ReplicaTuning } from "./tuning.ts";
 
-/** Measures the turns of one replica. */
+/** Measures the duration of turns: the iterations of a replica's loop. */
 export class TurnWatch {
-  /** Microseconds of each turn. */
+  /** Histogram of the duration of the loop's iterations, in microseconds. */
   readonly micros = new Histogram(doublingBounds(64, 16));
   /** Milliseconds of the longest turn since `takeWorst`. */
   #worstMs = 0;
@@ -40,7 +40,7 @@ export class TurnWatch {
     return worstMs;
   }
 
-  /** Starts a turn with this part. Within another turn, starts a part of that one. */
+  /** Starts timing a turn, whose first phase is `part`. Inside another turn, only starts a new phase. */
   begin(part: string): void {
     this.#depth += 1;
     if (this.#depth > 1) {
@@ -54,7 +54,7 @@ export class TurnWatch {
     this.#trace.part(part);
   }
 
-  /** Ends the current part and starts this one. */
+  /** Ends the current phase of the turn and starts the phase `part`. */
   enter(part: string): void {
     const nowMs = this.#clock.monotonicMs();
     const tookMs = nowMs - this.#partMs;

@@ -95,7 +95,7 @@ export class WaitingReaders {
    * Wakes up to `max` of the readers that are to be woken, so that thousands of them do not block a turn. True: there are more.
    */
   wakeSome(max: number): boolean {
-    assert(max > 0, "At least one reader is woken");
+    assert(max > 0, "The limit of readers to wake must be positive");
     if (this.#granted.length === 0) return false;
     const now = this.#granted.slice(0, max);
     this.#granted = this.#granted.slice(max);

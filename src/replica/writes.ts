@@ -22,7 +22,7 @@ export class Writes {
   readonly #consensus: Consensus;
   readonly #time: LogClock;
   readonly #gathering: Gathering;
-  /** Milliseconds for which a healthy write is in flight at most: twice the time of an election. */
+  /** A write that is in flight for longer than this counts as stalled: twice the election timeout, in milliseconds. */
   readonly #stuckMs: number;
   /** When the log last got a write, empty frames included. */
   #appendedMs = 0;
@@ -124,7 +124,7 @@ export class Writes {
     this.#appendedMs = this.submittedMs;
   }
 
-  /** The write in flight is durable. */
+  /** Called when the write in flight has become durable. */
   synced(): void {
     this.#gathering.synced(this.batcher.added);
   }
@@ -171,10 +171,10 @@ export class Writes {
 export class Gathering {
   #seen = 0;
   #emptyPasses = 0;
-  /** Requests in all writes so far, and in the write in flight. */
+  /** Number of requests in all writes so far, and in the write in flight. */
   #submitted = 0;
   #inFlight = 0;
-  /** Requests to wait for: as many as were in progress when the last write ended. */
+  /** Number of requests to wait for: as many as were in progress when the last write ended. */
   #expected = 0;
   #untilMs = 0;
   readonly #tuning: ReplicaTuning;
@@ -196,7 +196,7 @@ export class Gathering {
     return now < this.#untilMs;
   }
 
-  /** Ends the wait. The next write may wait again. */
+  /** Stops waiting for more requests for the current write. The next write may wait again. */
   end(): void {
     this.#untilMs = 0;
   }

@@ -15,7 +15,7 @@ import {
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
-/** Bytes of one piece, the same on both sides. */
+/** Size of the pieces in which files are transferred. Sender and receiver must use the same value. */
 const PIECE_BYTES = 256 << 10;
 
 /** Dependencies of both sides of a transfer. */
@@ -26,13 +26,13 @@ interface TransferOptions {
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly sendControl: (to: string, message: ControlMessage) => void;
-  /** False: too many bytes wait to be sent. */
+  /** Sends a piece of a file. Returns false if the send queue is full. */
   readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
 }
 
 /** Identifies a piece of a file. */
 export interface PieceHead {
-  /** Index up to which the offered files reach. */
+  /** Identifies the transfer: the last log index that the offered files contain. */
   readonly transfer: number;
   readonly file: number;
   readonly checksum: number;
@@ -48,13 +48,13 @@ interface SendOptions extends TransferOptions {
 interface Sending {
   readonly offer: OfferedFiles;
   readonly files: Map<number, DiskFile>;
-  /** When the follower last asked for something. */
+  /** Time of the follower's last request in this transfer. */
   lastMs: number;
-  /** When the files were last offered to it. */
+  /** When the files were last offered to the follower. */
   offeredMs: number;
-  /** The offer was sent on a connection that is closed by now. */
+  /** Whether the follower may have missed the offer, because its connection has closed since. */
   isUnheard: boolean;
-  /** Pieces that are being read, or were read and are not sent yet. */
+  /** Number of file pieces that are being read, or were read and are not sent yet. */
   reads: number;
   /** Pieces that the transport has not accepted. `send` tries again and returns whether it has now. */
   unsent: { readonly send: () => boolean; readonly done: () => void }[];
@@ -102,7 +102,7 @@ export class FileSender {
       return known.offer;
     }
     const offered = filesOf(offer);
-    // New entries arrive while files are sent. Sending all files again for those few would never end.
+    // New entries arrive during each transfer. Resending all files for those few entries would loop for ever.
     if (
       offered.reduce((sum, { bytes }) => sum + bytes, 0) >
       this.#options.tuning.filesPerEntriesMax * entryBytes
@@ -155,7 +155,7 @@ export class FileSender {
         sending.unsent.push({ send, done });
         this.#flush(sending);
       },
-      // The follower times out, and then gets another offer.
+      // After a failed read no piece is sent: the follower times out, and then gets a new offer.
       (error: unknown) => {
         this.#options.log.readFailed(offered.name, error);
         done();
@@ -248,11 +248,11 @@ interface Receiving {
   incoming: IncomingFiles | undefined;
   /** The list of files, once it has arrived. */
   offer: OfferedFiles | undefined;
-  /** The peer has connected anew. It may have restarted, and offer other files up to the same index. */
+  /** Whether the sender has reconnected. It may have restarted, and now offer different files up to the same index. */
   isUnsure: boolean;
   isBegun: boolean;
   isVerifying: boolean;
-  /** The next piece to ask for. */
+  /** File number and position of the next piece to request. */
   file: number;
   position: number;
   /** Pieces that were requested and have not arrived, by file and position. */
@@ -260,7 +260,7 @@ interface Receiving {
     string,
     { readonly file: number; readonly position: number; askedMs: number }
   >;
-  /** Pieces that are being written. */
+  /** Number of received pieces that are being written to disk. */
   writing: number;
   bytes: number;
   lastMs: number;

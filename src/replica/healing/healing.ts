@@ -1,5 +1,5 @@
-// Re-syncs members that lack data: sends files to followers that are far behind, takes files from a peer when this node is, and
-// replaces damaged entries and records by those of a peer.
+// Re-syncs members that lack data: sends log files to followers that are far behind, receives files when this node is far behind,
+// and replaces damaged entries and records with a peer's copies.
 
 import type { Disk, IncomingFiles } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
@@ -20,13 +20,13 @@ import { Repairs } from "./repairs.ts";
 /** Everything that one replica does to re-sync itself and others. */
 export class Healing {
   readonly repairs: Repairs;
-  /** Entries that were fetched from peers because they were lost or damaged here. */
+  /** Number of entries that were fetched from peers because they were lost or damaged here. */
   repairedEntries = 0;
   readonly #consensus: Consensus;
   readonly #records: RecordRepairs;
   readonly #sender: FileSender;
   readonly #receiver: FileReceiver;
-  /** Complete files from a peer. */
+  /** A snapshot from a peer whose files are all received and verified. */
   #incoming: IncomingFiles | undefined;
 
   constructor(consensus: Consensus, disk: Disk, offsets: PartitionOffsets, intake: Intake) {
@@ -84,7 +84,7 @@ export class Healing {
       .sort((left, right) => Number(right === raft.leaderId) - Number(left === raft.leaderId));
   }
 
-  /** Complete files from a peer that reach further than this log. Declines files that do not. */
+  /** The received snapshot, if it is ahead of this node's log. Declines a snapshot that is not. */
   newerFiles(): IncomingFiles | undefined {
     const incoming = this.#incoming;
     if (incoming === undefined) return undefined;
@@ -103,7 +103,7 @@ export class Healing {
       this.#consensus.sendControl(nodeId, { kind: "filesEnded", index, isInstalled: true });
   }
 
-  /** Begins to send files to a follower instead of entries, if it lacks much. */
+  /** Begins to send files to a follower instead of entries, if the follower is far behind. */
   offer(to: string, nextIndex: number, entryBytes: number): void {
     const offer = this.#sender.offer(to, nextIndex, entryBytes);
     if (offer !== undefined)
@@ -121,12 +121,12 @@ export class Healing {
     this.#receiver.met(nodeId);
   }
 
-  /** Sends what the disk has read since the last turn. */
+  /** Sends the file pieces that were read from disk and are still unsent. */
   flush(): void {
     this.#sender.flush();
   }
 
-  /** Ends all transfers to others. */
+  /** Ends all file transfers to other nodes. */
   close(): void {
     this.#sender.close();
   }
@@ -174,7 +174,7 @@ export class Healing {
     }
   }
 
-  /** Repeats what was not answered. Call at each round of upkeep. */
+  /** Retries unanswered transfer and repair requests. Call periodically, with the other background work. */
   tick(): void {
     this.#receiver.tick();
     this.repairs.tick();

@@ -15,7 +15,7 @@ import type { PartitionOffsets } from "../partition-offsets.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
-/** Dependencies of these repairs. */
+/** Dependencies of `RecordRepairs`. */
 interface RecordRepairOptions {
   readonly tuning: ReplicaTuning;
   readonly log: SegmentLog;
@@ -54,8 +54,8 @@ export class RecordRepairs {
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
     if (!log.mayKeepRecordsAlone(damaged)) {
-      // The state may still need the entries of this file, until a base includes them. A file without a delta never gets into a
-      // base.
+      // The state may still need the entries of this file, until a base snapshot includes them. A file without a delta never gets
+      // into a base.
       if (damaged.isDerived) log.wantBase();
       else log.giveUp(damaged);
       return;
@@ -96,7 +96,7 @@ export class RecordRepairs {
     });
   }
 
-  /** A peer asks for records that it lost. This node does not answer if it has not applied as much. */
+  /** Answers a peer's request for records that it lost. Sends nothing if this node has not applied those records yet. */
   serve(to: string, repair: number, key: number, offset: number, endOffset: number): void {
     const { log, offsets, sendRecords } = this.#options;
     if (!offsets.knows(key)) return;

@@ -6,7 +6,7 @@ import { loadLibc } from "./ffi-libc.ts";
 
 const SCHED_BATCH = 3;
 const ATTRIBUTES_BYTES = 48;
-/** Longer than the default of at most 3 ms. Since Linux 6.12, a thread that wakes up preempts one with a longer time slice. */
+/** Time slice, above the default of at most 3 ms. Since Linux 6.12, a waking thread preempts one with a longer slice. */
 const SLICE_NS = 10_000_000n;
 
 /**

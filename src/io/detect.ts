@@ -1,4 +1,4 @@
-// Chooses the disk, once, at start: io_uring where the kernel allows it, else a worker thread. Also returns the reason.
+// Chooses the disk backend, once, at start: io_uring where the kernel allows it, else a worker thread. Also returns the reason.
 
 import { loadLibc } from "./ffi-libc.ts";
 import { RingError } from "./ffi-uring.ts";
@@ -11,7 +11,7 @@ import { WorkerDisk } from "./worker-disk.ts";
 /** An open disk, and why it was chosen. */
 export interface OpenedDisk {
   readonly disk: WatchingDisk;
-  /** One sentence for the log. */
+  /** Why this disk backend was chosen, as one sentence for the node's log. */
   readonly reason: string;
   /** Where liburing was loaded from; undefined: it was not loaded. */
   readonly liburing: string | undefined;

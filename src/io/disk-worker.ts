@@ -13,7 +13,7 @@ import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
 declare const self: Worker;
 
-/** With this value, a thread gets a third of the processor time of the serving thread, when both need the same processor. */
+/** At this nice value, a worker gets a third of the CPU time of the serving thread when both compete for one CPU. */
 const NICENESS = 5;
 
 const slabs = new Map<number, Uint8Array>();
@@ -67,7 +67,7 @@ function job(order: Extract<ToWorker, { kind: "job" }>): JobResult {
   return runJob(files, order.job);
 }
 
-/** Answers even when the act fails: the caller would otherwise wait for ever. */
+/** Answers even when the operation fails: the caller would otherwise wait for ever. */
 function answer(token: number, act: string, run: () => JobResult | undefined): void {
   const reply = (message: FromWorker): void => self.postMessage(message);
   try {

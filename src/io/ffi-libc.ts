@@ -3,7 +3,7 @@
 
 import { dlopen, type Pointer, ptr, read } from "bun:ffi";
 
-/** musl's loader accepts the first name, too. The second is musl's own, in case it does not. */
+/** The names of libc. musl's loader also accepts glibc's name; musl's own name is the fallback. */
 const LIBRARY_NAMES = [
   "libc.so.6",
   `libc.musl-${process.arch === "arm64" ? "aarch64" : "x86_64"}.so.1`,
@@ -28,10 +28,10 @@ const SYMBOLS = {
   __errno_location: { args: [], returns: "ptr" },
 } as const;
 
-/** Number of the system call, for which older versions of libc have no function. */
+/** System call number of sched_setattr(2), for which older versions of libc have no wrapper. */
 const SCHED_SETATTR = process.arch === "arm64" ? 274 : 314;
 
-// Linux has the same values on x64 and arm64.
+// These Linux constants have the same values on x64 and arm64.
 const LOCK_EX_NB = 2 | 4;
 const MFD_CLOEXEC = 1;
 const AF_UNIX = 1;
@@ -39,7 +39,7 @@ const AF_INET = 2;
 const AF_INET6 = 10;
 const SOCK_STREAM_CLOEXEC_NONBLOCK = 1 | 0o200_0000 | 0o4000;
 const SOCK_DATAGRAM_CLOEXEC_NONBLOCK = 2 | 0o200_0000 | 0o4000;
-/** Do not wait, and cause no signal. */
+/** Flags for send(2): do not block, and do not raise SIGPIPE. */
 const MSG_DONTWAIT_NOSIGNAL = 0x40 | 0x40_00;
 const POLLOUT = 4;
 const CLOCK_MONOTONIC = 1;
@@ -52,9 +52,9 @@ const SO_ACCEPTCONN = 30;
 const SO_ATTACH_REUSEPORT_CBPF = 51;
 /** Operations of classic BPF programs (linux/filter.h). Each works on the accumulator, or on the number in the instruction. */
 const BPF = { load: 0x20, modulo: 0x94, add: 0x04, returnNumber: 0x06, returnResult: 0x16 };
-/** Where such a program loads a random number from. */
+/** The special offset from which a BPF program loads a random number. */
 const RANDOM = 0xff_ff_f0_00 + 56;
-/** Number of bytes to keep of each packet. */
+/** A socket filter returns how many bytes of a packet to keep, so 0 drops the packet. */
 const DROP_ALL = 0;
 
 /** The functions of libc that this module needs. Each call returns a descriptor or 0, or the negated error number. */
@@ -149,7 +149,7 @@ function load(): Libc {
       return outcome(memfd_create(ptr(bytes), MFD_CLOEXEC));
     },
     connectPair: (pair) => {
-      // Needs a buffer of its own: a small array lies in the garbage collector's heap and may move.
+      // The array needs its own ArrayBuffer: a small array lives in the garbage collector's heap and may move.
       const pinned = new Int32Array(new ArrayBuffer(1024));
       const result = outcome(socketpair(AF_UNIX, SOCK_STREAM_CLOEXEC_NONBLOCK, 0, ptr(pinned)));
       pair.set(pinned.subarray(0, 2));

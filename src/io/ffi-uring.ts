@@ -26,7 +26,7 @@ export function openUringLibrary(path: string) {
 /** Operation codes of submission entries. */
 export const OPERATION = { fsync: 3, read: 22, write: 23, send: 26 } as const;
 
-/** The next entry starts when this one has ended, even if it has failed. */
+/** IOSQE_IO_HARDLINK: the next submission entry starts when this one has ended, even if this one failed. */
 export const ENTRY_HARD_LINK = 8;
 /** Syncs only the metadata that is needed to read the data back, not the timestamps. */
 export const FSYNC_DATA_ONLY = 1;
@@ -59,7 +59,7 @@ const TWO_TO_32 = 2 ** 32;
 /** Address of memory that does not move, such as the memory that `allocate` of a disk returns. */
 export const addressOf = (memory: Uint8Array): number => ptr(memory);
 
-/** A ring could not be set up. */
+/** The error thrown when an io_uring cannot be set up. */
 export class RingError extends Error {
   override readonly name = "RingError";
   /** The kernel's error number, positive. */
@@ -72,11 +72,11 @@ export class RingError extends Error {
   }
 }
 
-/** One ring, owned by one thread. */
+/** One io_uring instance, owned by one thread. */
 export class Ring {
   /** Tag of the completion that `next` has taken. */
   tag = 0;
-  /** Result of that completion: a count, or the negated error number. */
+  /** Result of the completion that `next` has taken: a byte count, or the negated error number. */
   result = 0;
   readonly #library: UringLibrary;
   /** Holds `struct io_uring` itself, which must not move. */

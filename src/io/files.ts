@@ -38,7 +38,7 @@ const FILE_MODE = 0o600;
 /** Permissions of new directories: only the owner has access. */
 export const DIRECTORY_MODE = 0o700;
 
-/** Quarantined files with the same name, after which another one is refused: far more than an operator would leave there. */
+/** Maximum number of quarantined files with the same name: far more than an operator would leave there. */
 const QUARANTINE_NAMES_MAX = 10_000;
 
 /** `Files` on a real directory, which must exist. */
@@ -178,7 +178,7 @@ export class NodeFiles implements Files {
     attempt(`write ${ROOM_NAME}`, () => {
       const descriptor = openSync(path, "wx", FILE_MODE);
       try {
-        // Random bytes: a file system that compresses would reserve less space for others.
+        // Write random bytes: on a compressing file system, zeros would reserve almost no space.
         const bytes = new Uint8Array(RANDOM_BYTES_MAX);
         for (let at = 0; at < ROOM_BYTES; at += bytes.length)
           writeSync(descriptor, crypto.getRandomValues(bytes));
@@ -275,7 +275,7 @@ function syncDirectoryAt(path: string): void {
   }
 }
 
-/** The name itself if it is free, or else the name with the first free number. */
+/** Returns `name` if the folder has no such file, or else `name` with the first unused number appended. */
 function freeName(folder: string, name: string): string {
   const taken = new Set(readdirSync(folder));
   if (!taken.has(name)) return name;

@@ -19,7 +19,7 @@ export class Listener {
   /** The sockets that get new connections. */
   #sockets: readonly number[];
   #isAccepting = true;
-  /** Descriptors that are neither connections nor files of the log. */
+  /** Number of open descriptors that are neither connections nor files of the log. */
   readonly #others: number;
   /** Descriptors of connections that `sendContinue` found, by address and port of the client. */
   readonly #found = new Map<string, number>();
@@ -78,7 +78,7 @@ export class Listener {
     this.#libc.sendNow(descriptor, CONTINUE);
   }
 
-  /** The only connection from a port; undefined if there is none, or more than one. */
+  /** Descriptor of the connection whose client uses `port`; undefined if there is none, or more than one. */
   #connectionFrom(port: number): number | undefined {
     const found = readdirSync(DESCRIPTORS)
       .map(Number)

@@ -15,7 +15,7 @@ const LAST_LINE_MS = 1000;
 
 /** Tells the watching thread which event loop to watch. */
 export interface LoopWatchOrder {
-  /** The memory of that loop's `LoopTrace`. */
+  /** The shared memory of the watched event loop's `LoopTrace`. */
   readonly memory: SharedArrayBuffer;
   /** Milliseconds for which the loop may be blocked. */
   readonly stillMsMax: number;
@@ -29,7 +29,7 @@ export class StillLooks {
   #beats = -1;
   #looks = 0;
 
-  /** @returns whether the loop was blocked at as many checks as are allowed. */
+  /** Records one check. Returns whether the event loop was blocked at `LOOKS` checks in a row. */
   isOver({ beats, isPaused }: LoopState, isTraced: () => boolean): boolean {
     if (beats !== this.#beats || isPaused) {
       this.#beats = beats;
@@ -45,7 +45,7 @@ export class StillLooks {
   }
 }
 
-/** Starts to watch, in the calling thread. */
+/** Starts the event-loop watchdog in the calling thread. */
 export function watchLoop({ memory, stillMsMax }: LoopWatchOrder): void {
   const looks = new StillLooks();
   setInterval(() => {
@@ -63,7 +63,7 @@ function isTraced(): boolean {
   }
 }
 
-/** State of the serving thread, by the kernel. The id of this thread is that of the process. */
+/** The kernel's scheduling state of the serving thread, whose thread id equals the process id. */
 function threadState(): string {
   const words: Record<string, string> = { R: "running", S: "waiting", D: "waiting for a device" };
   try {

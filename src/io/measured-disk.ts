@@ -10,7 +10,7 @@ export interface MeasuredDisk extends Disk {
   readonly appends: number;
   /** Bytes of all appends. */
   readonly appendBytes: number;
-  /** Appends that were synced without an error. */
+  /** Number of appends that were synced without an error. */
   readonly syncs: number;
   /** Number of reads. */
   readonly reads: number;
@@ -29,9 +29,9 @@ export interface WatchingDisk extends MeasuredDisk {
 /** Bounds for `syncLatencyUs`: 16 us to 2.1 s, by doubling. */
 export const SYNC_LATENCY_BOUNDS_US: readonly number[] = doublingBounds(16, 18);
 
-/** Slabs are whole pages: a smaller array could lie in the garbage collector's heap, and move. */
+/** I/O buffers (slabs) are whole pages: a smaller array could lie in the garbage collector's heap, and move. */
 const PAGE_BYTES = 4096;
 
-/** Size of the slab for a request of `bytes`. */
+/** Size of the I/O buffer that is allocated for `bytes`: rounded up to whole pages. */
 export const slabBytes = (bytes: number): number =>
   Math.max(1, Math.ceil(bytes / PAGE_BYTES)) * PAGE_BYTES;

@@ -31,7 +31,7 @@ export class OpenFile implements DiskFile {
   /** The descriptor of a file that one of these disks has opened and that is still open. */
   static descriptorOf(file: DiskFile): number {
     assert(file instanceof OpenFile, `The file ${file.name} belongs to another disk`);
-    // After the file is closed, its number may belong to another file.
+    // After the file is closed, its descriptor number may belong to another file.
     assert(file.#isOpen, `The file ${file.name} is closed`);
     return file.#descriptor;
   }

@@ -34,17 +34,17 @@ import { type ReadUnderWay, UringReads } from "./uring-reads.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 /**
- * Chains whose wake has not been received. Each unread byte takes about 768 B of socket buffer. 128 of them take 96 KiB of the
- * usual 208 KiB, so that a SEND always finds space.
+ * Maximum number of operations whose wake-up byte is unread. Each such byte takes about 768 B of socket buffer. 128 of them take
+ * 96 KiB of the usual 208 KiB, so that a SEND always finds space.
  */
 const WAKES_MAX = 128;
-/** Three entries per chain at most: 384. One submit always takes all of them. */
+/** Size of the submission queue. 128 operations of up to three linked entries need 384, so one submit always fits. */
 const RING_ENTRIES = 512;
 
-/** Milliseconds that the first wake may take. It normally takes some microseconds. */
+/** Timeout for the test wake-up of the event loop at startup, which normally takes microseconds. */
 const WAKE_MS_MAX = 2000;
 
-// Tags of the entries of an append. A read has the tag `FIRST_READ + 2 * slot`, and its wake the tag after that.
+// Tags of an append's submission entries. A read has the tag `FIRST_READ + 2 * slot`, and its wake-up SEND the next tag.
 const APPEND_WRITE = 1;
 const APPEND_SYNC = 2;
 const APPEND_WAKE = 3;
@@ -141,7 +141,7 @@ export class UringDisk implements WatchingDisk {
     return disk;
   }
 
-  /** Sends one wake and waits for it: a sandbox may offer io_uring without supporting all of it. */
+  /** Tests that the ring can wake the event loop: a sandbox may offer io_uring without supporting all of it. */
   async #proveWake(): Promise<void> {
     let timer: Timer | undefined;
     const isWoken = new Promise<boolean>((resolve) => {
@@ -287,7 +287,7 @@ export class UringDisk implements WatchingDisk {
     this.#break(`the kernel refused entries: ${why}`);
   }
 
-  /** Submits as many waiting reads as the limit of wakes allows. */
+  /** Submits as many waiting reads as `WAKES_MAX` allows. */
   #startReads(): void {
     this.#reads.startWhile(() => this.#wakesToReceive < WAKES_MAX && this.#breakage === undefined);
   }
@@ -312,7 +312,7 @@ export class UringDisk implements WatchingDisk {
     this.#submit(2);
   }
 
-  /** The socket has received bytes: some chains have ended. */
+  /** Called when the wake-up socket receives bytes. Each byte means that an operation has ended. */
   #woken(bytes: number): void {
     this.#wakesToReceive -= bytes;
     this.#reap();
@@ -361,7 +361,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   #syncTaken(append: AppendUnderWay, result: number): void {
-    // The first error says more than those that follow from it.
+    // Keep the first error of an append: later ones are only its consequences.
     if (result < 0) append.error ??= fileError(errnoName(-result), `sync ${append.name}`);
     this.#finishAppend(append);
   }

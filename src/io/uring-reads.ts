@@ -18,13 +18,13 @@ export interface ReadRequest {
   readonly reject: (error: FileError) => void;
 }
 
-/** A request with a slot. The number of the slot is part of the tags of its entries. */
+/** A read in flight. Its slot number is encoded in the tags of its io_uring entries. */
 export interface ReadUnderWay extends ReadRequest {
   readonly slot: number;
   /** Bytes that were read so far. */
   done: number;
   isSettled: boolean;
-  /** Wakes that were submitted with its entries and have not completed. */
+  /** Number of this read's wake-up SENDs that were submitted and have not completed. */
   wakesOwed: number;
 }
 
@@ -46,7 +46,7 @@ export class UringReads {
     this.#start = start;
   }
 
-  /** Reads that wait for a slot. */
+  /** Number of reads that wait for a slot. */
   get waiting(): number {
     return this.#waiting.length;
   }
@@ -71,7 +71,7 @@ export class UringReads {
   taken(slot: number, result: number): void {
     const read = this.#at(slot);
     read.done += Math.max(0, result);
-    // Fewer bytes than requested can mean the end of the file, or only a partial read: another read tells.
+    // A short read may or may not mean the end of the file. Read the rest to find out.
     if (result > 0 && read.done < read.length) {
       this.#start(read);
       return;
@@ -84,7 +84,7 @@ export class UringReads {
     }
   }
 
-  /** A wake of this read was sent. After the last one, the slot is free. */
+  /** Called when a wake-up SEND of a read has completed. After the last one, the read's slot is free. */
   wakeTaken(slot: number): void {
     const read = this.#at(slot);
     read.wakesOwed -= 1;

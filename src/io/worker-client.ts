@@ -29,7 +29,7 @@ export class WorkerClient {
   ) {
     this.#onDone = onDone;
     this.#use = use;
-    // A plain string would work when run from source, and fail in the compiled binary.
+    // The worker's path must be a URL: a plain string works when run from source, but fails in the compiled binary.
     this.#worker = new Worker(new URL("./disk-worker.ts", import.meta.url).href);
     this.#worker.onmessage = ({ data }: MessageEvent<FromWorker>) => this.#answered(data);
     this.#worker.onerror = (event) => {
@@ -55,7 +55,7 @@ export class WorkerClient {
     this.#worker.postMessage(message);
   }
 
-  /** Passes on work. If the worker has died, the work fails later, as if it had been tried. */
+  /** Sends a task to the worker. If the worker has died, the task fails asynchronously, as if it had been tried. */
   hand(message: Extract<ToWorker, { kind: "append" | "job" }>): void {
     const { token } = message;
     this.#owed.push(token);

@@ -33,7 +33,7 @@ export class WorkerDisk implements WatchingDisk {
   readonly #directory: string;
   readonly #appender: WorkerClient;
   readonly #jobs: WorkerClient;
-  /** Numbers by which the appender knows the slabs; 0 for a slab that was not sent to it yet. */
+  /** Ids by which the append worker knows the shared buffers; 0 for a buffer that was not sent to the worker yet. */
   readonly #slabs = new WeakMap<Uint8Array, number>();
   #slabsTold = 0;
   #completions: DiskCompletion[] = [];
@@ -146,7 +146,7 @@ export class WorkerDisk implements WatchingDisk {
     await Promise.all([this.#appender.close(), this.#jobs.close()]);
   }
 
-  /** The number of a slab for the appender, which gets the slab at its first append. Slabs for reads are never sent. */
+  /** The id of a shared buffer, which is sent to the append worker at its first append. Read buffers are never sent. */
   #slabNumber(slab: Uint8Array): number {
     const known = this.#slabs.get(slab);
     assert(known !== undefined, "Cannot append from memory that this disk did not allocate");

@@ -13,13 +13,13 @@
 
 import { timingSafeEqual } from "node:crypto";
 
-/** Bytes before the payload. */
+/** Size of the frame header, which precedes the payload. */
 export const FRAME_HEADER_BYTES = 24;
-/** Bytes of a tag, where there is one: half of SHA-256, as RFC 2104 §5 allows. */
+/** Size of a frame's HMAC tag on connections without TLS: half of SHA-256, as RFC 2104 §5 allows. */
 export const TAG_BYTES = 16;
 /** Largest payload. An urgent message may have to wait for one such frame, since frames are not interrupted. */
 export const PIECE_BYTES_MAX = 262_144;
-/** Bytes of a message: four times the largest entry. */
+/** Maximum size of a message: four times the largest entry. */
 export const MESSAGE_BYTES_MAX = 67_108_864;
 /** A connection is closed before its sequence numbers start again: a number must be used only once with the same key. */
 export const SEQUENCE_MAX = 0xff_ff_ff_ff;
@@ -43,7 +43,7 @@ export type FrameFault =
 /** Number of frames that a message takes. An empty message takes one. */
 export const piecesOf = (bytes: number): number => Math.max(1, Math.ceil(bytes / PIECE_BYTES_MAX));
 
-/** Computes and checks the tags of one direction of one connection. */
+/** Computes and checks the HMAC tags of one direction of one connection. */
 export class FrameKey {
   readonly #keyed: Bun.CryptoHasher;
 
@@ -53,7 +53,7 @@ export class FrameKey {
     this.#keyed = new Bun.CryptoHasher("sha256", key);
   }
 
-  /** The tag of a frame, whose payload must directly follow its header. */
+  /** The HMAC tag of a frame, whose payload must directly follow its header. */
   tagOf(frame: Uint8Array): Uint8Array {
     return this.#keyed.copy().update(frame).digest().subarray(0, TAG_BYTES);
   }

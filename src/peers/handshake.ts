@@ -31,7 +31,7 @@ export const REFUSAL_REASONS = [
   "bad_frame",
 ] as const;
 
-/** One of these reasons. */
+/** A reason for which a peer connection is refused. */
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 
 /** What a side knows before the handshake begins. */
@@ -47,7 +47,7 @@ export interface HandshakeInput {
   readonly isExpected: (nodeId: string) => boolean;
 }
 
-/** Result of a received message. */
+/** What to do after a handshake message was received. */
 export type HandshakeStep =
   | { readonly kind: "reply"; readonly bytes: Uint8Array }
   | {
@@ -68,7 +68,7 @@ export type HandshakeStep =
 
 const NO_PROOF = new Uint8Array(0);
 
-/** The side that dialled. */
+/** The handshake of the node that opened the connection. */
 export class DiallerHandshake {
   readonly #input: HandshakeInput;
   readonly #hello: Uint8Array;
@@ -111,7 +111,7 @@ export class DiallerHandshake {
   }
 }
 
-/** The side that was dialled. */
+/** The handshake of the node that accepted the connection. */
 export class ListenerHandshake {
   readonly #input: HandshakeInput;
   #peer: Hello | undefined;
@@ -137,7 +137,7 @@ export class ListenerHandshake {
       return { kind: "reply", bytes: mine };
     }
     if (word.kind !== "proof") return refuse("malformed", this.#peer.nodeId);
-    // While the secret is being changed, the dialler may have used the other one. The reply is made with the same secret.
+    // During a secret rotation the dialler may use either secret. The reply uses the same secret as the dialler.
     const key = this.#input.key?.keyOf(word.proof, "dialler", this.#transcript);
     if (!isProven(word.proof, key ?? this.#input.key, "dialler", this.#transcript))
       return refuse("wrong_secret", this.#peer.nodeId);

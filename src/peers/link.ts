@@ -12,7 +12,7 @@ import { Outbox } from "./outbox.ts";
 /** Why a connection ended. */
 export interface LinkEnd {
   readonly reason: RefusalReason | "closed" | "silent" | "replaced" | "let_go" | "unreachable";
-  /** The other side has refused this node, not this node the other side. */
+  /** Whether the peer refused this node, rather than the other way round. */
   readonly isTheirs?: boolean;
   /** Details of the reason: a fault, an error code. */
   readonly detail?: string | undefined;
@@ -25,7 +25,7 @@ export interface LinkEvents {
   /** The other side has proved its identity: `link.peer`. */
   opened(link: Link): void;
   message(link: Link, bytes: Uint8Array): void;
-  /** All bytes of one socket event are parsed. */
+  /** Called when all bytes of one socket event have been parsed. */
   received(link: Link): void;
   /** The connection has ended. Called exactly once, for any reason. */
   ended(link: Link, end: LinkEnd): void;
@@ -38,7 +38,7 @@ interface Handshake {
 
 type State = "connecting" | "greeting" | "open" | "ended";
 
-/** One connection. */
+/** One TCP connection between this node and a peer. */
 export class Link {
   readonly side: Side;
   readonly startedMs: number;
@@ -118,11 +118,11 @@ export class Link {
     this.bytesReceived += chunk.length;
     if (this.#state === "open") this.#receiveFrames(chunk);
     else if (this.#state === "greeting") this.#receiveWords(chunk, nowMs);
-    // These bytes came before TLS has identified the peer.
+    // Bytes that arrive before TLS has identified the peer are a protocol error.
     else if (this.#state === "connecting") this.end({ reason: "malformed" });
   }
 
-  /** The kernel accepts bytes again. */
+  /** Called when the socket is writable again. */
   drained(): void {
     this.#hasRoom = true;
     this.flush();
@@ -172,7 +172,7 @@ export class Link {
   resume(nowMs: number): void {
     if (!this.isPaused || this.isEnded) return;
     this.isPaused = false;
-    // During the pause nothing was read, so the time of silence starts now.
+    // Nothing was read during the pause, so the idle timeout starts again now.
     this.heardMs = nowMs;
     this.#socket?.resume();
   }

@@ -31,7 +31,7 @@ interface Assembly {
 
 /** Reads one direction of one connection. */
 export class MessageReader {
-  /** Messages delivered so far. */
+  /** Number of messages delivered so far. */
   messages = 0;
   readonly #key: FrameKey | undefined;
   readonly #onMessage: (bytes: Uint8Array) => void;
@@ -146,7 +146,7 @@ export class MessageReader {
     const { bytes } = assembly;
     assert(
       bytes !== undefined && bytes.length === assembly.filled,
-      "A message ends when it is whole",
+      "A message must be complete at its last frame",
     );
     assembly.bytes = undefined;
     assembly.nextMessage = (assembly.nextMessage + 1) >>> 0;

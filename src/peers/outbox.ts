@@ -41,7 +41,7 @@ interface Chunk {
 
 /** The frames of one priority, in order. */
 class FrameQueue {
-  /** Bytes that the kernel has not accepted, headers and tags included. */
+  /** Queued bytes that are not written to the socket yet, including frame headers and HMAC tags. */
   unsent = 0;
   readonly chunks: Chunk[] = [];
   readonly #flag: number;
@@ -143,7 +143,7 @@ export type WriteToKernel = (bytes: Uint8Array, at: number, length: number) => n
 
 /** All unsent data of one connection. */
 export class Outbox {
-  /** Bytes that the kernel has accepted, headers and tags included. */
+  /** Bytes written to the socket, including frame headers and HMAC tags. */
   bytesSent = 0;
   readonly #key: FrameKey | undefined;
   readonly #tagBytes: number;
@@ -208,7 +208,7 @@ export class Outbox {
     }
   }
 
-  /** Completes the frames to send next: urgent ones before bulk ones, as many as lie side by side and make up about one piece. */
+  /** Finalises the frames to send next: urgent before bulk, as many as are contiguous, up to about `RUN_BYTES`. */
   #nextRun(): { queue: FrameQueue; chunk: Chunk; at: number; end: number } | undefined {
     const queue = this.#urgent.unsent > 0 ? this.#urgent : this.#bulk;
     if (queue.unsent === 0 || this.isExhausted) return undefined;

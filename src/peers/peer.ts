@@ -1,4 +1,4 @@
-// State of one other node: its connections, the time of the next attempt, and counters.
+// State of one other node: its connections, the time of the next connection attempt, and counters.
 
 import type { PeerAddress, PeerHello } from "../replica/mod.ts";
 import type { Link } from "./link.ts";
@@ -9,15 +9,15 @@ const RETRY_MS_MAX = 1000;
 /** Counters since the start, for metrics. */
 export interface PeerStats {
   readonly nodeId: string;
-  /** A connection to it is open, so that messages can be sent. */
+  /** Whether a connection to the peer is open, so that messages can be sent. */
   readonly isConnected: boolean;
   readonly bytesSent: number;
   readonly bytesReceived: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
-  /** Connections to it that were opened. */
+  /** Number of connections to the peer that were opened. */
   readonly connects: number;
-  /** Connections to it that could not be opened. */
+  /** Number of failed attempts to connect to the peer. */
   readonly failures: number;
   readonly unsentBytes: number;
 }
@@ -29,7 +29,7 @@ export interface PeerStats {
 export const retryMs = (attempt: number, chance: number): number =>
   Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** Math.min(attempt, 10)) * (0.5 + chance / 2);
 
-/** One other node. */
+/** The connections to and from one other node, and their counters. */
 export class Peer {
   address: PeerAddress;
   hello: PeerHello | undefined;
@@ -37,13 +37,13 @@ export class Peer {
   outgoing: Link | undefined;
   /** A connection that is being opened with a newer certificate, to replace `outgoing`. */
   successor: Link | undefined;
-  /** When to open the next successor. */
+  /** When to next try replacing `outgoing` by a connection with the new certificate. */
   renewAtMs = Number.POSITIVE_INFINITY;
   /** The open connection on which the other node sends. */
   incoming: Link | undefined;
   /** The other node refused the last connection, because it does not know this node as a member. */
   isDenied = false;
-  /** Attempts since the last connection that lasted. */
+  /** Number of connection attempts since the last stable connection. */
   attempts = 0;
   retryAtMs = 0;
   messagesSent = 0;
@@ -57,7 +57,7 @@ export class Peer {
     this.address = address;
   }
 
-  /** Closes all its connections. */
+  /** Closes all connections to and from the peer. */
   letGo(): void {
     for (const link of [this.successor, this.outgoing, this.incoming])
       link?.end({ reason: "let_go" });

@@ -4,12 +4,12 @@
 
 import type { Link } from "./link.ts";
 
-/** Connections without a completed handshake, at most. */
+/** Maximum number of connections that have not completed their handshake. */
 const STRANGERS_MAX = 64;
 
 /** The unidentified connections of one node, oldest first. */
 export class Strangers {
-  /** Each connection with its source. */
+  /** The source address of each unidentified connection. */
   readonly #links = new Map<Link, string>();
   readonly #isPeerAddress: (address: string) => boolean;
 

@@ -8,7 +8,7 @@ import { FatalError } from "../lib/fatal.ts";
 /** Paths of the CA's certificate, this node's certificate and its private key, all PEM. */
 export type TlsPaths = NonNullable<ClusterConfig["tls"]>;
 
-/** Contents of these files. */
+/** Contents of the PEM files: the CA's certificate, this node's certificate and its private key. */
 export interface TlsMaterial {
   readonly ca: string;
   readonly cert: string;

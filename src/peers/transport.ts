@@ -12,15 +12,15 @@ import { Sockets, type SocketsOptions } from "./sockets.ts";
 import { Strangers } from "./strangers.ts";
 import type { TlsMaterial } from "./tls.ts";
 
-/** Limits of time, in milliseconds. */
+/** Timeouts and intervals of peer connections, in milliseconds. */
 export interface TransportTimes {
-  /** Until a connection must be open and its handshake complete. */
+  /** Timeout for opening a connection and completing its handshake. */
   readonly handshakeMs: number;
-  /** Between two keep-alives on each connection. */
+  /** Interval between two keep-alives on each connection. */
   readonly aliveMs: number;
-  /** Without any data from the other side, until the connection counts as lost. */
+  /** Idle timeout: a connection that receives nothing for this long counts as lost. */
   readonly silenceMs: number;
-  /** Between two attempts to replace a connection by one with the new certificate. */
+  /** Interval between two attempts to replace a connection by one with the new certificate. */
   readonly renewMs: number;
 }
 
@@ -30,15 +30,15 @@ const TIMES: TransportTimes = {
   silenceMs: 3000,
   renewMs: 10_000,
 };
-/** After a connection that lasted this long, the next attempt follows soon. */
+/** A connection that lasted this long counts as stable, and resets the reconnect backoff. */
 const LASTING_MS = 1000;
-/** Received bytes that wait for `poll`. Above this, nothing more is read from peers until `poll` is called. */
+/** Limit of received bytes that wait for `poll`. Above this, nothing more is read from peers until `poll` is called. */
 const INBOX_BYTES_MAX = 16_777_216;
 
 /** Settings of a transport. */
 export interface ClusterTransportOptions extends SocketsOptions {
   readonly logger: Logger;
-  /** 5, 1, 3 and 10 seconds when absent. */
+  /** Defaults: handshake timeout 5 s, keep-alive interval 1 s, idle timeout 3 s, certificate retry 10 s. */
   readonly times?: Partial<TransportTimes>;
 }
 
@@ -56,7 +56,7 @@ export class ClusterTransport implements Transport {
   readonly #complaints: Complaints;
   readonly #times: TransportTimes;
   readonly #sockets: Sockets;
-  /** The peers to be connected to, and all that ever were: their counters are kept. */
+  /** The current peers, and all peers that this node ever had, whose counters are kept. */
   readonly #peers = new Map<string, Peer>();
   readonly #known = new Map<string, Peer>();
   readonly #strangers = new Strangers((address) => this.#sockets.isPeerAddress(address));
@@ -255,7 +255,7 @@ export class ClusterTransport implements Transport {
 
   #openedTo(link: Link): void {
     const peer = this.#peers.get(link.target ?? "");
-    // The successor replaces the connection that was used until now.
+    // The connection with the new certificate replaces the old connection.
     if (peer?.successor === link) peer.outgoing?.end({ reason: "replaced" });
     if (peer?.outgoing !== link) return;
     peer.renewAtMs = Number.POSITIVE_INFINITY;

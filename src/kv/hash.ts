@@ -7,7 +7,7 @@ import { Moment } from "../lib/moment.ts";
 import type { KeyItem, KeyWalk, KvState, Namespace } from "./state.ts";
 
 const NO_KEY = new Uint8Array(0);
-/** A value counts as one more key for each so many bytes. */
+/** For the work limit of one hashing step, every this many bytes of a value count as one more key. */
 const ITEM_SLOT_BYTES = 1024;
 
 /**
@@ -17,10 +17,10 @@ const ITEM_SLOT_BYTES = 1024;
 export class KvHash implements KeyWalk {
   readonly #state: KvState;
   readonly #sum: PrintSum;
-  /** The highest namespace id when the walk began. Later namespaces are not a part of it. */
+  /** The highest namespace id when hashing began. Newer namespaces are not hashed. */
   readonly #lastId: number;
   #id = 1;
-  /** The floors, by namespace id, that have risen since the walk began, as they were then. */
+  /** By namespace id: the original `floor` (the `cas` up to which tombstones expired), if it has risen since hashing began. */
   readonly #floors = new Map<number, number>();
   readonly #moment = new Moment();
   readonly #numbers = new Uint8Array(24);
@@ -28,7 +28,7 @@ export class KvHash implements KeyWalk {
   /** The next step continues after this key. */
   #after = NO_KEY;
 
-  /** Begins the walk. The caller must call `end`. */
+  /** Begins to hash the state as it is now. The caller must call `end`. */
   constructor(state: KvState, sum: PrintSum) {
     this.#state = state;
     this.#sum = sum;
@@ -71,7 +71,7 @@ export class KvHash implements KeyWalk {
     if (!this.#floors.has(id)) this.#floors.set(id, floor);
   }
 
-  /** The floor of a namespace when the walk began; above every `cas` if the namespace is newer than the walk. */
+  /** The `cas` up to which a namespace's tombstones had expired when hashing began; above every `cas` for a newer one. */
   #floorOf(id: number): number {
     if (id > this.#lastId) return Number.MAX_VALUE;
     return this.#floors.get(id) ?? this.#state.byId(id)?.floor ?? 0;
@@ -83,7 +83,7 @@ export class KvHash implements KeyWalk {
   }
 
   #add(namespaceId: number, { key, value, cas, deadlineMs }: KeyItem): void {
-    // The tombstone has expired, or its namespace is newer than the walk.
+    // The tombstone has expired, or its namespace was created after hashing began.
     if (value === undefined && cas <= this.#floorOf(namespaceId)) return;
     const numbers = this.#numbersOf(namespaceId, cas, deadlineMs);
     this.#sum.add(this.#sum.print().bytes(numbers).bytes(key).bytes(value));

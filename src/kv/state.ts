@@ -32,26 +32,26 @@ export interface Namespace {
   readonly id: number;
   readonly name: string;
   readonly keys: OrderedAddresses;
-  /** The `cas` of a new key begins above this, because tombstones up to it have expired. */
+  /** Tombstones with a `cas` (version) up to this value have expired. The `cas` of a new key begins above it. */
   floor: number;
-  /** Keys that have a value. */
+  /** Number of keys that have a value. */
   live: number;
-  /** Tombstones in memory, including expired ones that are not freed yet. */
+  /** Number of tombstones in memory, including expired ones that are not freed yet. */
   tombstones: number;
-  /** The ends of the list of tombstones; -1 if there are none. */
+  /** Addresses of the oldest and the newest tombstone in the namespace's list; -1 if there are none. */
   oldestTombstone: number;
   newestTombstone: number;
-  /** This many tombstones, from the oldest on, may have expired: they existed when the floor last rose. */
+  /** Number of the oldest tombstones that may have expired: they existed when the expiry threshold `floor` last rose. */
   unswept: number;
   /** The highest `cas` that a tombstone ever had. */
   tombstoneCasMax: number;
-  /** Index of the last entry that changed one of its keys, of those that this node has applied since its start. */
+  /** Index of the last entry applied since startup that changed a key of this namespace. */
   changedIndex: number;
 }
 
 /** The state of one key. */
 export interface KeyView {
-  /** The next change of the key must have this `cas` plus 1. */
+  /** The key's version for compare-and-set. The next change of the key must have this value plus 1. */
   cas: number;
   isLive: boolean;
   /** When the key expires; 0: never. */
@@ -81,7 +81,7 @@ export type KeyItem =
 export interface KeyWalk {
   /** @param item The key before the change; undefined if it is new. */
   beforeChange(namespaceId: number, key: Uint8Array, item: KeyItem | undefined): void;
-  /** Called before the floor of a namespace rises. */
+  /** Called before a namespace's `floor` rises, which expires the tombstones up to that `cas`. */
   beforeFloor(namespace: Namespace): void;
 }
 
@@ -100,31 +100,31 @@ export class KvState {
   readonly #reader = new KvReader();
   /** Index of the entry up to which this state was loaded from saved state. For earlier changes the entry is not known. */
   foldedIndex = 0;
-  /** Namespaces with at least one key that has a value. */
+  /** Number of namespaces with at least one key that has a value. */
   occupiedCount = 0;
-  /** Keys with a value, in all. */
+  /** Number of keys with a value, in all namespaces. */
   liveCount = 0;
-  /** Bytes of keys and values, in all. */
+  /** Total bytes of keys and values, in all namespaces. */
   liveBytes = 0;
-  /** Changes that today's rules would not allow: an older version wrote them, or there is a bug. */
+  /** Number of applied key changes that break the current rules: an older version wrote them, or there is a bug. */
   irregularChanges = 0;
   /** Tombstones in memory, the bytes of their keys (counted for `RF_KV_BYTES`), and how many of them may have expired. */
   #tombstones = 0;
   #tombstoneBytes = 0;
   #unswept = 0;
-  /** Namespaces with tombstones that a higher floor would expire, the one with the oldest first. */
+  /** Namespaces that have unexpired tombstones; the namespace with the oldest tombstone comes first. */
   readonly #remembering = new Set<Namespace>();
-  /** Namespaces whose floor has risen above tombstones that are still in memory. */
+  /** Namespaces whose expired tombstones are still in memory. */
   readonly #sweeping = new Set<Namespace>();
   /** Bytes of memory of all ordered lists of keys. */
   readonly #order = { bytes: 0 };
-  /** Keys that have expired since the start. */
+  /** Number of keys that have expired since startup. */
   expiredCount = 0;
-  /** Keys that were visited besides those that commands name. It measures work that one turn of the event loop must limit. */
+  /** Number of keys visited besides those that commands name: a measure of the work that one event-loop turn must limit. */
   walkedKeys = 0;
   /** The highest namespace id. */
   lastNamespaceId = 0;
-  /** Walks in progress. */
+  /** Scans in progress, which are notified before each change of a key. */
   readonly walks = new Set<KeyWalk>();
 
   /** @param tuning Limits that differ from those of production. */
@@ -144,12 +144,12 @@ export class KvState {
     return this.#byId.size;
   }
 
-  /** Keys that have a deadline. */
+  /** Number of keys that have an expiry time. */
   get deadlineCount(): number {
     return this.#deadlines.size;
   }
 
-  /** Tombstones in memory. */
+  /** Number of tombstones in memory. */
   get tombstoneCount(): number {
     return this.#tombstones;
   }
@@ -169,7 +169,7 @@ export class KvState {
     return this.#arena.pageBytes + this.#deadlines.bytes + this.#order.bytes;
   }
 
-  /** Namespaces with tombstones that a higher floor would expire, the one with the oldest first. */
+  /** Namespaces that have unexpired tombstones; the namespace with the oldest tombstone comes first. */
   remembering(): Iterable<Namespace> {
     return this.#remembering;
   }
@@ -245,7 +245,7 @@ export class KvState {
     return { isLive: false, key, value: undefined, cas, deadlineMs: 0 };
   }
 
-  /** Tells all walks that a key is about to change, to be created (`address` -1), or to be removed from memory. */
+  /** Tells all scans in progress that a key is about to change, to be created (`address` -1), or to be removed from memory. */
   #tell(namespace: Namespace, key: Uint8Array, address: number): void {
     for (const walk of this.walks)
       walk.beforeChange(namespace.id, key, address < 0 ? undefined : this.#item(address));
@@ -305,7 +305,7 @@ export class KvState {
 
   #create(id: number, name: string): Namespace {
     const known = this.#byId.get(id);
-    // A base and the delta after it may both state the same creation.
+    // The base snapshot and the delta file after it may both contain the creation of a namespace.
     if (known !== undefined) return known;
     assert(!this.#byName.has(name), `Namespace ${name} must be created only once`);
     const namespace: Namespace = {
@@ -459,7 +459,7 @@ export class KvState {
     const cas = view.getFloat64(at + 8, true);
     const keyBytes = view.getUint16(at + 4, true);
     this.#unearth(namespace, address);
-    // The tombstone is above the floor, so it has not expired: it goes to the end of the list.
+    // A tombstone that has not expired yet moves to the end of the list.
     if (cas > namespace.floor) this.#bury(namespace, address, cas, keyBytes);
     else {
       this.#findSlot(namespace, address);

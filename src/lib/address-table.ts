@@ -29,7 +29,7 @@ export class AddressTable {
   /** The previous slots, which are being moved into `#slots`. Those before `#moved` are done. */
   #old: Slots | undefined;
   #moved = 0;
-  /** Slots that are not empty, removed ones included. */
+  /** Number of slots that are not empty, removed ones included. */
   #used = 0;
   #size = 0;
   #probeSlots = this.#slots;
@@ -80,7 +80,7 @@ export class AddressTable {
 
   /** Adds an address. */
   insert(hash: number, address: number): void {
-    assert(address >= 0, "An address is not negative");
+    assert(address >= 0, "An address must not be negative");
     if (this.#old !== undefined) this.#move(MOVED_PER_INSERT);
     else if (this.#used * 4 >= this.#slots.addresses.length * 3) this.#grow();
     this.#place(this.#slots, hash, address);

@@ -7,7 +7,7 @@ const TWO_32 = 0x1_00_00_00_00;
 /** The next multiple of eight. */
 export const align8 = (bytes: number): number => Math.ceil(bytes / 8) * 8;
 
-/** A view of the same memory. */
+/** Returns a `DataView` over the same memory as `bytes`. */
 export const viewOf = (bytes: Uint8Array): DataView =>
   new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 

@@ -21,7 +21,7 @@ export class DeadlineHeap {
     this.#addresses = new Float64Array(capacityMin);
   }
 
-  /** Deadlines in the heap. */
+  /** Number of deadlines in the heap. */
   get size(): number {
     return this.#size;
   }
@@ -66,7 +66,7 @@ export class DeadlineHeap {
   /** Addresses of the items whose deadline has passed, soonest first, at most `max`. */
   due(nowMs: number, max: number): readonly number[] {
     const due: number[] = [];
-    /** Positions of deadlines that have passed and whose parents are in `due`, as a heap of their own. */
+    /** Candidates for the next result, as a second heap: positions of passed deadlines whose parents are already in `due`. */
     const next: number[] = [];
     const timeOf = (at: number): number => this.#times[next[at] as number] as number;
     const swap = (one: number, other: number): void => {

@@ -4,7 +4,7 @@
 export const NUMBER_CHARS_MAX = 1024;
 /** Maximum number of digits after the point, which an exponent can add without any characters. */
 const SCALE_MAX = 2048;
-/** Any decimal number with up to this many characters and without an exponent is the shortest text of its double. */
+/** A decimal number with at most this many characters and no exponent survives a round trip through a double. */
 const DOUBLE_CHARS = 15;
 
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
@@ -29,7 +29,7 @@ export class Decimal {
     this.#isText = isText;
   }
 
-  /** Converts any number. */
+  /** Converts a double or a bigint to a `Decimal`. */
   static of(value: Numeric): Decimal {
     if (value instanceof Decimal) return value;
     if (typeof value === "bigint") return whole(value);
@@ -47,7 +47,7 @@ export class Decimal {
     return new Decimal(this.#at(scale) + other.#at(scale), scale);
   }
 
-  /** Less than 0, 0, or greater than 0. */
+  /** Returns a negative number, 0 or a positive number if this decimal is less than, equal to or greater than `other`. */
   compareTo(other: Decimal): number {
     const scale = Math.max(this.#scale, other.#scale);
     const difference = this.#at(scale) - other.#at(scale);

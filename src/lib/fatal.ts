@@ -5,7 +5,7 @@
 export const EXIT_CODES = {
   ok: 0,
   unexpected: 1,
-  // Statuses of commands. A container runtime takes 1 for unhealthy.
+  // Exit statuses of CLI commands. A container runtime treats status 1 of a health check as unhealthy.
   node_unavailable: 1,
   check_failed: 1,
   sync_failed: 2,
@@ -29,7 +29,7 @@ export const EXIT_CODES = {
 /** A named reason to stop. */
 export type FatalReason = keyof typeof EXIT_CODES;
 
-/** Carries the reason to `main`, which exits with its status. */
+/** An error that ends the process. `main` exits with the status that belongs to its reason. */
 export class FatalError extends Error {
   override readonly name = "FatalError";
   readonly reason: FatalReason;

@@ -3,7 +3,7 @@
 /** Counts observations per bucket. The bounds are upper and inclusive, as in Prometheus. */
 export class Histogram {
   readonly bounds: Float64Array;
-  /** One more than `bounds`: the last one counts values above all bounds. Not cumulative. */
+  /** Observations per bucket, not cumulative. An extra last bucket counts the values above all bounds. */
   readonly counts: Float64Array;
   /** The sum of all observations, and their number. */
   readonly #totals: Float64Array;
@@ -21,7 +21,7 @@ export class Histogram {
     this.#totals = memory.subarray(bounds.length + 1, Histogram.size(bounds));
   }
 
-  /** Doubles that a histogram with these bounds takes. */
+  /** Number of doubles that a histogram with these bounds takes. */
   static size(bounds: readonly number[]): number {
     return bounds.length + 3;
   }

@@ -29,10 +29,10 @@ const RANK: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 /** `json`: one JSON object per line. `text`: lines for people. */
 export type LogFormat = "json" | "text";
 
-/** Events that are left out for people: the summary after the start has the first, and the second is for measurements. */
+/** Events that the text format omits: the startup summary covers `default_token`, and `slow_turn` is for measurements. */
 const ONLY_FOR_PROGRAMS: readonly unknown[] = ["default_token", "slow_turn"];
 
-/** A finished JSON line in the given format; empty if it is not for people. */
+/** Converts a JSON log line to the given format. Returns an empty string for events that the text format omits. */
 export function inFormat(format: LogFormat, line: string): string {
   if (format === "json") return line;
   const entry = JSON.parse(line) as Readonly<Record<string, unknown>>;

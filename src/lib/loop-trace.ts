@@ -1,7 +1,7 @@
 // Records what the event loop is doing, in memory that another thread can read. When the loop is blocked, the watching thread
 // sees that here, and also what the loop was doing.
 
-/** Int32 fields at the start of the memory. */
+/** Indexes of the Int32 fields at the start of the shared memory. */
 const BEATS = 0;
 const IS_PAUSED = 1;
 const REQUEST = 2;
@@ -11,7 +11,7 @@ const HEAD_BYTES = 16;
 const NAME_BYTES = 64;
 const NAMES = 512;
 
-/** What a watching thread reads. */
+/** The state of an event loop, as the watchdog thread reads it. */
 export interface LoopState {
   /** Increases with every call of `beat`. */
   readonly beats: number;
@@ -39,7 +39,7 @@ export class LoopTrace {
     Atomics.store(this.#head, IS_PAUSED, Number(isPaused));
   }
 
-  /** The number of a name, for `request`. After 511 names it is 0, which stands for none. */
+  /** Returns the id of a name, to pass to `request`. After 511 names, new ones get 0, the id of the empty name. */
   numberOf(name: string): number {
     const known = this.#numbers.get(name);
     if (known !== undefined) return known;
@@ -53,12 +53,12 @@ export class LoopTrace {
     return number;
   }
 
-  /** A request for a route begins. */
+  /** Records that a request begins. `number` is the id of its route, from `numberOf`. */
   request(number: number): void {
     this.#head[REQUEST] = number;
   }
 
-  /** A part of a turn begins; the empty name ends the turn. */
+  /** Records that a phase of the replica's loop begins. The empty name means that the iteration has ended. */
   part(name: string): void {
     this.#head[PART] = this.numberOf(name);
   }

@@ -4,7 +4,7 @@
 import { assert } from "./assert.ts";
 
 interface Block {
-  /** Grows with its content: most namespaces have few keys. */
+  /** The array grows on demand, because most lists are short: a typical namespace has few keys. */
   addresses: Float64Array;
   count: number;
 }

@@ -5,7 +5,7 @@ import { assert } from "./assert.ts";
 
 const TWO_TO_32 = 2 ** 32;
 
-/** One sequence of numbers. */
+/** A seeded generator of pseudo-random numbers. */
 export class Prng {
   readonly #seed: number;
   readonly #state = new Uint32Array(4);

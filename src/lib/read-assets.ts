@@ -15,7 +15,7 @@ const TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",
   css: "text/css; charset=utf-8",
   svg: "image/svg+xml",
-  // Browsers show these as text instead of downloading them.
+  // Browsers display files of these content types instead of downloading them.
   json: "application/json",
   sh: "text/plain; charset=utf-8",
   yml: "text/plain; charset=utf-8",

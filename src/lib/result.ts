@@ -4,13 +4,13 @@
 export type Result<T, E> =
   { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: E };
 
-/** Wraps a value. */
+/** Returns a successful `Result` with this value. */
 export const succeed = <T>(value: T): { readonly ok: true; readonly value: T } => ({
   ok: true,
   value,
 });
 
-/** Wraps a reason. */
+/** Returns a failed `Result` with this error. */
 export const fail = <E>(error: E): { readonly ok: false; readonly error: E } => ({
   ok: false,
   error,

@@ -1,6 +1,6 @@
-// A queue of frames from one thread to one other, in shared memory. The writer publishes all frames of a moment together, and
-// wakes the reader only when that rests. A frame that finds no room waits in the writer's own memory, and a frame that is
-// larger than the queue crosses in pieces, so that neither side has to know the size of the queue.
+// A single-producer, single-consumer queue of frames between two threads, in shared memory. The writer publishes frames in
+// batches, and wakes the reader only if it is idle. When the queue is full, frames wait in the writer's own memory. A frame
+// larger than the queue is sent in fragments, so that neither side has to know the size of the queue.
 //
 // A frame: u32 number of bytes, i32 kind, `FRAME_NUMBERS` doubles, bytes. Its length is a multiple of 8.
 
@@ -18,7 +18,7 @@ const FIELDS_BYTES = 64;
 
 const NUMBERS_AT = 8;
 const BYTES_AT = NUMBERS_AT + 8 * FRAME_NUMBERS;
-/** Kinds of the queue itself: the rest of the memory is unused, and a piece of a larger frame. */
+/** Internal frame kinds. `SKIP`: continue at the start of the ring buffer. `PIECE`: a fragment of a larger frame. */
 const SKIP = -1;
 const PIECE = -2;
 
@@ -30,7 +30,7 @@ export function queueMemory(bytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(FIELDS_BYTES + bytes);
 }
 
-/** One block of memory as the three kinds of numbers in it. */
+/** Three views of one block of memory: as bytes, as 32-bit integers and as doubles. */
 class Block {
   readonly words: Int32Array;
   readonly numbers: Float64Array;
@@ -57,10 +57,10 @@ export class QueueWriter {
   #written = 0;
   #published = 0;
   #taken = 0;
-  /** Frames without room, oldest first, from index `#waitingFrom` on. */
+  /** Frames that wait for space in the queue, oldest first, from index `#waitingFrom` on. */
   #waiting: Block[] = [];
   #waitingFrom = 0;
-  /** Bytes of the first waiting frame that have already crossed. */
+  /** Bytes of the first waiting frame that were already copied into the queue. */
   #crossed = 0;
 
   /** @param wake Wakes the reader, which then calls `drain`. */
@@ -104,7 +104,7 @@ export class QueueWriter {
     if (Atomics.exchange(this.#fields, IS_READER_RESTING, 0) === 1) this.#wake();
   }
 
-  /** Returns where `length` bytes in a row are free; -1 when there is no room. */
+  /** Returns the position of `length` contiguous free bytes; -1 when the queue has no room for them. */
   #reserve(length: number): number {
     const at = this.#written & (this.#size - 1);
     const skipped = at + length > this.#size ? this.#size - at : 0;
@@ -125,7 +125,7 @@ export class QueueWriter {
         this.#waitingFrom += 1;
         continue;
       }
-      // The reader may have made room before it could see that this side waits.
+      // Set the flag, then check again: the reader may have freed space before it could see that the writer waits.
       Atomics.store(this.#fields, IS_WRITER_WAITING, 1);
       if (Atomics.load(this.#fields, TAKEN) === this.#taken) break;
     }
@@ -189,8 +189,8 @@ export class QueueReader {
   }
 
   /**
-   * Takes all published frames, or the first `framesMax`.
-   * @returns whether more may be there. If not, the reader rests, and the writer wakes it for the next frame.
+   * Consumes all published frames, or the first `framesMax`.
+   * @returns whether more frames may be waiting. If not, the reader is idle, and the writer wakes it for the next frame.
    */
   drain(framesMax = Number.POSITIVE_INFINITY): boolean {
     const { words, numbers, bytes } = this.#ring;
@@ -200,7 +200,7 @@ export class QueueReader {
       const published = Atomics.load(this.#fields, PUBLISHED);
       if (published === this.#taken) {
         Atomics.store(this.#fields, IS_READER_RESTING, 1);
-        // A frame that was published just before that has woken nobody.
+        // Check again: for a frame published just before the idle flag was set, the writer has not woken the reader.
         if (Atomics.load(this.#fields, PUBLISHED) === published) return false;
       }
       while (this.#taken !== published && left > 0) {

@@ -33,29 +33,28 @@ interface Page {
   fresh: number;
   /** Position of the slot that was released last. Each released slot holds the position of the next. */
   free: number;
-  /** Slots in use. */
+  /** Number of slots in use in this page. */
   used: number;
 }
 
 /** All pages whose slots have one size. */
 interface SlotSize {
   readonly slotBytes: number;
-  /** Slots of one page. */
   readonly slotsPerPage: number;
   /** Pages with free slots, except the one that is being emptied. */
   readonly open: Page[];
   pages: number;
-  /** Slots in use. */
+  /** Number of slots in use in all pages of this slot size. */
   used: number;
 }
 
 /** Allocates slots. Addresses are numbers from 0. The bytes of a slot stay in place until it is released. */
 export class SlotArena {
   readonly #pages: (Page | undefined)[] = [];
-  /** Numbers of freed pages, for new ones. */
+  /** Page numbers that were freed and can be reused. */
   readonly #freeNumbers: number[] = [];
   readonly #sizes = new Map<number, SlotSize>();
-  /** Sizes that may have too many free slots. */
+  /** Size classes that may have too many free slots. */
   readonly #sparse = new Set<SlotSize>();
   /** Memory of a freed shared page, kept for the next one. */
   #spare: Uint8Array | undefined;
@@ -119,7 +118,7 @@ export class SlotArena {
     const { size } = page;
     const wasFull = isFull(page);
     page.view.setUint32(at, page.free, true);
-    assert(page.view.getUint32(at + 4, true) !== FREE_MARK, "A slot is released once");
+    assert(page.view.getUint32(at + 4, true) !== FREE_MARK, "A slot must not be released twice");
     page.view.setUint32(at + 4, FREE_MARK, true);
     page.free = at;
     page.used -= 1;
@@ -167,7 +166,7 @@ export class SlotArena {
     if (bytes > this.#tuning.sharedSlotBytesMax)
       return Math.ceil(bytes / OWN_PAGE_GRAIN) * OWN_PAGE_GRAIN;
     if (bytes <= SLOT_BYTES_MIN) return SLOT_BYTES_MIN;
-    // Four sizes for each doubling.
+    // There are four size classes between one power of two and the next.
     const step = Math.max(16, 2 ** (29 - Math.clz32(bytes - 1)));
     return Math.ceil(bytes / step) * step;
   }
@@ -189,7 +188,7 @@ export class SlotArena {
 
   #pageOf(address: number): Page {
     const page = this.#pages[Math.floor(address / ADDRESS_SPAN)];
-    assert(page !== undefined, "An address lies in a page");
+    assert(page !== undefined, "An address must be in a page");
     return page;
   }
 

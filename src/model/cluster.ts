@@ -8,9 +8,9 @@ export interface Member {
   readonly nodeId: string;
   /** Where peers reach the member: `host:port`, IPv6 in brackets; empty for a node that never had peers. */
   readonly address: string;
-  /** Base URL of its HTTP API; empty if it is not known. */
+  /** Base URL of the member's HTTP API; empty if it is not known. */
   readonly httpUrl: string;
-  /** Among the nodes that could lead, the one with the highest priority should. */
+  /** Leadership priority: among the nodes that could lead, the one with the highest value is preferred. */
   readonly priority: number;
   /**
    * Identifies the node's data directory: a new directory has a new incarnation. 32 hexadecimal digits; empty until the node
@@ -28,7 +28,7 @@ interface JointFields {
   readonly autoLeave: false;
 }
 
-/** The values of those fields in every membership that a node writes. */
+/** The values of the unused joint-consensus fields in every membership that a node writes. */
 export const NO_JOINT_FIELDS: JointFields = { outgoing: [], learnersNext: [], autoLeave: false };
 
 /**
@@ -36,7 +36,7 @@ export const NO_JOINT_FIELDS: JointFields = { outgoing: [], learnersNext: [], au
  * `members`.
  */
 export interface Membership extends JointFields {
-  /** Grows with every change. */
+  /** Version number of the membership, which grows with every change. */
   readonly epoch: number;
   readonly voters: readonly string[];
   readonly learners: readonly string[];

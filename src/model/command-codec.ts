@@ -15,7 +15,7 @@ export const COMMAND = {
   topicCreated: 2,
   topicDeleted: 3,
   retentionSet: 4,
-  /** In deltas and bases only: the next offset of a partition. */
+  /** Only in saved state, never in log entries: the next offset of a partition. */
   progressed: 5,
   floorRaised: 6,
   groupCommitted: 7,
@@ -30,7 +30,7 @@ export const COMMAND = {
   namespaceCreated: 10,
   /** Tombstones of a namespace up to a `cas` expire: the `cas` of its new keys begins above it. */
   namespaceFloor: 11,
-  /** A key and its value; read by `kv-codec.ts`, as is the next. */
+  /** Sets a key to a value. `kv-codec.ts` decodes this command and `kvDeleted`. */
   kvPut: 12,
   kvDeleted: 13,
   /** Records of one partition, whose bytes are in the entry's data. */
@@ -39,36 +39,36 @@ export const COMMAND = {
   remembered: 17,
   /** From this entry on, commands of a higher feature level may follow (`features.ts`). */
   featureLevel: 18,
-  /** A group's committed offset in a partition is deleted. Of feature level 1, as is the next. */
+  /** Deletes a group's committed offset in a partition. Needs feature level 1. */
   groupDeleted: 19,
   /**
    * Sets a group's committed offset, to a lower one, too: older commits do not count. Of feature level 2. In deltas and bases
    * it also stands for a group that was deleted and has committed again since.
    */
   groupReset: 20,
-  /** A group hands out messages one by one (`queue.ts`). Its id is from the same sequence as those of topics. Of level 2. */
+  /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. Needs feature level 2. */
   queueSet: 24,
   queueDeleted: 25,
   /** The first offset of a partition that a queue has not seen yet, and the number of messages that it gave up there. */
   queueAdvanced: 26,
-  /** A message was handed out or set aside; it is settled. */
+  /** `messageHeld`: a queue message was leased or deferred. `messageSettled`: the queue has finished with a message. */
   messageHeld: 27,
   messageSettled: 28,
 } as const;
 
 /** Bytes of the header before each body. */
 export const COMMAND_HEADER_BYTES = 4;
-/** Bytes of a chunk's body. */
+/** Size of the body of a `chunk` command, which describes a batch of records of one partition. */
 export const CHUNK_BODY_BYTES = 28;
 /** Bytes of a chunk's command, its header included. */
 export const CHUNK_COMMAND_BYTES = COMMAND_HEADER_BYTES + CHUNK_BODY_BYTES;
-/** Bytes of a `remembered` body before its key. */
+/** Size of the fields before the idempotency key in the body of a `remembered` command. */
 const REMEMBERED_FIXED_BYTES = 40;
 /** Bytes of the bodies of `kvPut` and `kvDeleted` before their key. */
 export const KV_PUT_FIXED_BYTES = 24;
 export const KV_DELETED_FIXED_BYTES = 16;
 
-/** In `retentionSet`: every topic; every partition. */
+/** Wildcards in a `retentionSet` command: the topic id for all topics, and the partition number for all partitions. */
 export const RETENTION_ALL_TOPICS = 0;
 export const RETENTION_ALL_PARTITIONS = 0xff_ff;
 
@@ -101,7 +101,7 @@ export type ControlCommand =
       readonly topicId: number;
       readonly partition: number;
       readonly nextOffset: number;
-      /** Stored bytes that these entries added. */
+      /** Stored bytes that the entries covered by this saved state added to the partition. */
       readonly bytesAdded: number;
     }
   | {
@@ -109,7 +109,7 @@ export type ControlCommand =
       readonly topicId: number;
       readonly partition: number;
       readonly startOffset: number;
-      /** Stored bytes of all records that were ever below the floor. */
+      /** Stored bytes of all records that were ever below the partition's start offset. */
       readonly bytesBelow: number;
     }
   | { readonly kind: "configured"; readonly membership: Membership }
@@ -232,7 +232,7 @@ export interface Remembered {
   timestampMs: number;
   fingerprintLow: number;
   fingerprintHigh: number;
-  /** The rest of the outcome, where numbers are not enough. Valid until the memory that it was read from changes. */
+  /** The part of the request's outcome that the numeric fields cannot hold. Valid until its source buffer changes. */
   detail: Uint8Array;
 }
 
@@ -327,12 +327,12 @@ export class CommandCursor {
     return bytes >= bodyBytesMin(this.kind) ? true : this.#broken();
   }
 
-  /** Valid for every kind that begins with a topic id. Commands of keys and queues have the id of their namespace or queue here. */
+  /** The topic id, for command kinds that begin with one. For keys and queues, the id of the namespace or queue. */
   get topicId(): number {
     return this.view.getUint32(this.bodyStart, true);
   }
 
-  /** Valid for every kind that has a partition. */
+  /** The partition of the current command, for command kinds that have one. */
   get partition(): number {
     return this.view.getUint16(this.bodyStart + 4, true);
   }
@@ -489,7 +489,7 @@ export class CommandCursor {
   }
 }
 
-/** The shortest body of each kind. A shorter one is damaged. */
+/** The minimum body size of each command kind. A command with a shorter body is damaged. */
 function bodyBytesMin(kind: number): number {
   switch (kind) {
     case COMMAND.topicDeleted:

@@ -44,7 +44,7 @@ export const ERROR_CODES = [
   "internal_error",
 ] as const;
 
-/** One code of the closed list. */
+/** An error code that a client can receive. */
 export type ErrorCode = (typeof ERROR_CODES)[number];
 
 /**

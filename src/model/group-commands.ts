@@ -41,7 +41,7 @@ export function putGroupReset(
   finishCommand(writer, at, COMMAND.groupReset);
 }
 
-/** Half of the 64 bits that stand for no offset. `getU64` reads them as -1. */
+/** Written to both 32-bit halves of an offset to mean "no offset". `getU64` reads the result as -1. */
 const NO_OFFSET_HALF = 0xff_ff_ff_ff;
 
 /** Appends the deletion of a group in one partition. */
@@ -65,7 +65,7 @@ export const GROUP_HOUR_MS = 3_600_000;
 /** The stored hour wraps around after about seven years; 0 stands for none. */
 const HOURS = 65_535;
 
-/** The hour of a time, from 1, as a group's commit stores it. */
+/** Converts a timestamp to the hour number that is stored with a group's commit. Hour numbers begin at 1. */
 export const hourOf = (timeMs: number): number => 1 + (Math.floor(timeMs / GROUP_HOUR_MS) % HOURS);
 
 /** Hours from one hour to a later one. */

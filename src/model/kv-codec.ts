@@ -83,12 +83,12 @@ export class KvReader {
   }
 }
 
-/** The key of a command of either kind, for sorting. */
+/** The key of a `kvPut` or `kvDeleted` command, for sorting. */
 export function kvKeyOf(cursor: CommandCursor): Uint8Array {
   const fixed = cursor.kind === COMMAND.kvPut ? KV_PUT_FIXED_BYTES : KV_DELETED_FIXED_BYTES;
   const start = cursor.bodyStart + fixed;
   return cursor.bytes.subarray(start, start + cursor.view.getUint16(cursor.bodyStart + 4, true));
 }
 
-/** The `cas` in a command of either kind. */
+/** The `cas` in a `kvPut` or `kvDeleted` command. */
 export const kvCasOf = (cursor: CommandCursor): number => getU64(cursor.view, cursor.bodyStart + 8);

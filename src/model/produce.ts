@@ -1,5 +1,4 @@
-// A produce request, as the HTTP API passes it on: only numbers and bytes, so that both sides may run on separate threads
-// one day.
+// A produce request, as the HTTP API passes it on: only numbers and bytes, so that both sides can run on separate threads.
 
 import type { Refusal } from "./errors.ts";
 
@@ -12,14 +11,14 @@ export type Ack = "configured" | "leader" | "majority" | "all";
  */
 export interface ProduceRequest {
   topicId: number;
-  /** -1: chosen by the key if there is one, else spread evenly. */
+  /** The target partition. -1: chosen by the record's key if there is one, else records are spread evenly. */
   partition: number;
   key: Uint8Array | undefined;
   idempotencyKey: Uint8Array | undefined;
   /** The offset that the first record must get; -1: any offset. */
   expectedOffset: number;
   ack: Ack;
-  /** Encoded by `encodeHeaders`; stored with every record of the request. */
+  /** Record headers, encoded by `encodeHeaders`; stored with every record of the request. */
   headers: Uint8Array | undefined;
   /** For one record its value; for several the request body that `ranges` refers to. */
   body: Uint8Array;
@@ -29,7 +28,7 @@ export interface ProduceRequest {
   count: number;
 }
 
-/** A request to write one empty record to any partition of no topic, to be filled in. */
+/** Returns a blank produce request for the caller to fill in: no topic, any partition, one empty record. */
 export const emptyRequest = (): ProduceRequest => ({
   topicId: 0,
   partition: -1,

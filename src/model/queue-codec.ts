@@ -12,25 +12,25 @@ import {
 } from "./command-codec.ts";
 import type { HeldMessage } from "./queue.ts";
 
-/** In place of the milliseconds between the end of a lease and the next attempt: no worker has the message. */
+/** Value of the `pause` field (milliseconds from the end of a lease to the next attempt) for a message without a lease. */
 export const NOT_LEASED = 0xff_ff_ff_ff;
 /** The largest pause between two attempts that the format can express, about 49 days. */
 export const PAUSE_MS_MAX = NOT_LEASED - 1;
-/** The queue sees this message for the first time. */
+/** Flag of `messageHeld`: the queue sees the message for the first time. */
 const IS_NEW = 1;
 
 const HELD_BODY_BYTES = 40;
 const SETTLED_BODY_BYTES = 24;
-/** Bytes of the commands in an entry. */
+/** Sizes of the `messageHeld` and `messageSettled` commands, headers included. */
 export const MESSAGE_HELD_BYTES = COMMAND_HEADER_BYTES + HELD_BODY_BYTES;
 export const MESSAGE_SETTLED_BYTES = COMMAND_HEADER_BYTES + SETTLED_BODY_BYTES;
 export const QUEUE_ADVANCED_BYTES = COMMAND_HEADER_BYTES + 24;
 
 /** Why a message is settled. */
 export const SETTLED = {
-  /** A worker acknowledged it. */
+  /** A worker acknowledged the message. */
   done: 0,
-  /** The message was given up. */
+  /** The message failed for good: it was dead-lettered or dropped. */
   dead: 1,
   /** The message's record was deleted. */
   lost: 2,
@@ -55,7 +55,7 @@ export function putMessageHeld(
   finishCommand(writer, at, COMMAND.messageHeld);
 }
 
-/** Appends that a message is settled. @param how One of `SETTLED`. */
+/** Appends a `messageSettled` command. @param how One of `SETTLED`. */
 export function putMessageSettled(
   writer: ByteWriter,
   queueId: number,

@@ -2,29 +2,29 @@
 
 /** How a queue hands out messages. Stored in the log as JSON. */
 export interface QueueSettings {
-  /** Milliseconds for which a worker has a message, if it asks for no other time. */
+  /** Default duration of a lease in milliseconds, used when a worker does not ask for another one. */
   readonly leaseMs: number;
-  /** A message that was handed out this many times and not acknowledged is given up. */
+  /** A message that was delivered this many times without an acknowledgement is dead-lettered or dropped. */
   readonly attemptsMax: number;
   /** Milliseconds from a failed attempt to the next, by attempt. The last value holds for all further attempts. */
   readonly backoffMs: readonly number[];
   /** A message is not handed out while an earlier one with the same key and partition is unsettled. */
   readonly isOrderedByKey: boolean;
-  /** Topic that gets the messages that were given up; empty: they are dropped. */
+  /** The dead-letter topic, which gets the messages that failed for good; empty: such messages are dropped. */
   readonly deadLetter: string;
 }
 
-/** A message that was handed out or set aside, and is not settled yet. */
+/** A queue message that was leased or deferred, and is not settled (acknowledged, dead-lettered or lost) yet. */
 export interface HeldMessage {
   readonly partition: number;
   readonly offset: number;
-  /** How often the message was handed out. */
+  /** Number of times that the message was delivered to a worker. */
   readonly attempts: number;
   /** From this time on, a worker can lease the message. */
   readonly readyMs: number;
-  /** End of its lease; 0: no worker has it. */
+  /** When the message's lease expires; 0: the message is not leased. */
   readonly leasedUntilMs: number;
-  /** Tells its leases apart: the lowest 32 bits of the index of the log entry that made the last one. */
+  /** Identifies the message's latest lease: the low 32 bits of the index of the log entry that granted it. */
   readonly tag: number;
   /** Hash of the record's key, in a queue that is ordered by key; 0: no key. */
   readonly keyHash: number;
@@ -59,25 +59,25 @@ export function parseQueue(text: string): StoredQueue | undefined {
 export const DELAY_HEADER = "delay-ms";
 export const NOT_BEFORE_HEADER = "not-before-ms";
 
-/** Characters of the reason for which a message was given up. Longer ones are cut. */
+/** Maximum length of the failure reason of a dead-lettered message. Longer reasons are truncated. */
 export const REASON_CHARS_MAX = 1000;
 
-/** A message that a worker has got. */
+/** A message that is leased to a worker. */
 export interface LeasedMessage {
   readonly partition: number;
   readonly offset: number;
-  /** How often the message was handed out, this time included. */
+  /** Number of times that the message was delivered, including this delivery. */
   readonly attempt: number;
   /** Identifies the lease; a worker returns it when it settles the message. */
   readonly lease: string;
   readonly leasedUntilMs: number;
 }
 
-/** What a worker wants to happen with a message that it has got. */
+/** What a worker asks the queue to do with a leased message. */
 export type Settlement =
-  /** The work is done. */
+  /** The worker has processed the message. */
   | { readonly kind: "ack"; readonly lease: string }
-  /** The attempt has failed. Undefined: the next attempt waits as the queue's settings say. */
+  /** The attempt has failed. Without an explicit delay, the next attempt follows the queue's backoff settings. */
   | {
       readonly kind: "retry";
       readonly lease: string;
@@ -88,9 +88,9 @@ export type Settlement =
   | { readonly kind: "release"; readonly lease: string }
   /** The message can never be processed. */
   | { readonly kind: "reject"; readonly lease: string; readonly reason: string }
-  /** The worker needs more time, from now on. */
+  /** The worker extends its lease. The new duration counts from now. */
   | { readonly kind: "extend"; readonly lease: string; readonly leaseMs: number | undefined };
 
-/** What happened with a message. `expired`: the worker does not have it any more, and nothing was changed. */
+/** The result of settling a message. `expired`: the worker no longer holds the lease, and nothing was changed. */
 export type SettlementOutcome =
   "acked" | "retried" | "released" | "rejected" | "extended" | "expired";

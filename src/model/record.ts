@@ -7,7 +7,7 @@
 
 import { sameBytes } from "../lib/bytes.ts";
 
-/** The record carries milliseconds to add to its chunk's time. */
+/** Flag: the record has a timestamp delta, in milliseconds from the timestamp of its chunk (batch). */
 export const RECORD_HAS_DELTA = 1;
 /** The record carries a key. */
 export const RECORD_HAS_KEY = 2;
@@ -98,7 +98,7 @@ export class RecordCursor {
   bytes: Uint8Array = new Uint8Array(0);
   end = 0;
   position = 0;
-  /** Milliseconds to add to the chunk's time. */
+  /** The record's timestamp, as milliseconds after the timestamp of its chunk (batch). */
   timestampDelta = 0;
   /** Position of the key; -1 when the record has none. */
   keyStart = -1;

@@ -23,10 +23,10 @@ export type Expectation =
 /** A record to write. */
 export interface TransactionRecord {
   readonly topic: string;
-  /** -1: chosen by the key if there is one, else spread evenly. */
+  /** The target partition. -1: chosen by the record's key if there is one, else records are spread evenly. */
   readonly partition: number;
   readonly key: Uint8Array | undefined;
-  /** Encoded by `encodeHeaders`. */
+  /** The record's headers, encoded by `encodeHeaders`. */
   readonly headers: Uint8Array | undefined;
   readonly value: Uint8Array;
 }
@@ -39,7 +39,7 @@ export interface TransactionCommit {
   readonly offset: number;
 }
 
-/** A message of a work queue that the transaction settles. The worker must still have it. */
+/** A message of a work queue that the transaction settles. The worker must still hold its lease. */
 export interface TransactionAck {
   readonly topic: string;
   readonly group: string;
@@ -68,7 +68,7 @@ export interface Transaction {
 
 /** The outcome of a transaction, part by part in the order of the request. */
 export interface TransactionOutcome {
-  /** Index of its log entry. */
+  /** Index of the transaction's log entry. */
   readonly raftIndex: number;
   readonly produced: readonly { readonly partition: number; readonly offset: number }[];
   /** The new `cas` of each key; 0: there was nothing to delete. */

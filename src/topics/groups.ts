@@ -13,7 +13,7 @@ import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 24;
 const NO_GROUP: Uint8Array = new Uint8Array(0);
-/** Sorts after every partition of a group. */
+/** A partition number that sorts after all real ones, for seeking past a group. */
 const BEHIND_ALL = 1 << 16;
 
 /** The offset that a group has committed in one partition. */
@@ -30,7 +30,7 @@ interface GroupSlot {
   readonly partition: number;
   readonly committedOffset: number;
   readonly hour: number;
-  /** Commits that this node has applied since its start. */
+  /** Number of the group's commits in this partition that this node has applied since startup. */
   readonly commits: number;
 }
 
@@ -43,7 +43,7 @@ export class GroupTable {
   readonly #order = { bytes: 0 };
   /** Slots of deleted topics, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<number>[] = [];
-  /** Walks in progress, which must see groups as they were when the walk began. */
+  /** State-hash scans in progress. Each must see the groups as they were when it began. */
   readonly #walks = new Set<GroupWalk>();
   #size = 0;
   #wanted = NO_GROUP;
@@ -160,7 +160,7 @@ export class GroupTable {
 
   /** Frees memory. Handles at most `max` groups. */
   sweep(max: number): void {
-    // A walk in progress may still have to read the groups of a deleted topic.
+    // A state-hash scan in progress may still have to read the groups of a deleted topic.
     if (this.#walks.size > 0) return;
     for (let left = max; left > 0; left--) {
       const [topic] = this.#forgotten;
@@ -263,7 +263,7 @@ export class GroupTable {
     return walk;
   }
 
-  /** Tells all walks that a group is about to change, or to be created (`address` -1). */
+  /** Tells all state-hash scans that a group is about to change, or to be created (`address` -1). */
   #tell(topicId: number, partition: number, group: Uint8Array, address: number): void {
     for (const walk of this.#walks)
       walk.beforeChange(
@@ -290,7 +290,7 @@ export class GroupWalk {
   readonly #moment = new Moment();
   readonly #numbers = new Uint8Array(24);
   readonly #view = viewOf(this.#numbers);
-  /** Where the next step begins. */
+  /** The group and partition at which the next step of the scan begins. */
   #name = NO_GROUP;
   #partition = 0;
   /** Stops observing changes. Must be called once, whether the walk was completed or not. */
@@ -354,6 +354,6 @@ export class GroupWalk {
   }
 }
 
-/** A text that sorts like the groups do. No name contains the character 0. */
+/** A sort key that orders by group name, then by partition. No name contains the character 0. */
 const orderOf = (group: Uint8Array, partition: number): string =>
   `${decodeLatin1(group)}\0${String.fromCharCode(partition)}`;

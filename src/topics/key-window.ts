@@ -14,7 +14,7 @@ import type { TopicsTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 44;
 
-/** A position in a window: the number of keys that were ever added before it, and its address. It begins with zeros. */
+/** A cursor over idempotency keys: the number of keys ever added before it, and its address. Both are 0 initially. */
 export interface KeyCursor {
   number: number;
   address: number;
@@ -39,26 +39,26 @@ export class KeyWindow {
   #head = 0;
   #tail = 0;
   readonly #table = new AddressTable();
-  /** Number of keys by topic, or by what else they belong to. */
+  /** Number of idempotency keys per scope. A scope is usually a topic. */
   readonly #scopes = new Map<number, number>();
-  /** Number of keys that were ever dropped. */
+  /** Number of idempotency keys that were ever dropped. */
   #dropped = 0;
 
   constructor({ keyPageBytes }: Pick<TopicsTuning, "keyPageBytes">) {
     this.#pageBytes = keyPageBytes;
   }
 
-  /** Keys in the window. */
+  /** Number of idempotency keys that are currently remembered. */
   get size(): number {
     return this.#table.size;
   }
 
-  /** Number of topics (and whatever else keys belong to) that have keys here. */
+  /** Number of scopes (usually topics) that have idempotency keys here. */
   get scopeCount(): number {
     return this.#scopes.size;
   }
 
-  /** Number of keys of a topic. */
+  /** Number of idempotency keys of a topic. */
   sizeOf(topicId: number): number {
     return this.#scopes.get(topicId) ?? 0;
   }
@@ -68,7 +68,7 @@ export class KeyWindow {
     return this.#pages.length * this.#pageBytes + this.#table.bytes;
   }
 
-  /** Tag of the oldest key. The window must not be empty. */
+  /** Tag (append time or Raft index) of the oldest idempotency key. The window must not be empty. */
   get oldestTag(): number {
     const page = this.#page(this.#head);
     return page.view.getFloat64(this.#at(this.#head) + 24, true);
@@ -151,7 +151,7 @@ export class KeyWindow {
     this.#scopes.set(outcome.topicId, this.sizeOf(outcome.topicId) + 1);
   }
 
-  /** Bytes of a slot. */
+  /** Size in bytes of the slot at `at`, which holds one idempotency key with its outcome. */
   #size(view: DataView, at: number): number {
     return FIXED_BYTES + view.getUint16(at + 4, true) + view.getUint32(at + 40, true);
   }

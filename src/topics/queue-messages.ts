@@ -20,18 +20,18 @@ import type { TopicsTuning } from "./tuning.ts";
 const SLOT_BYTES = 48;
 /** Stands for a missing address. */
 const NONE = -1;
-/** In place of a position in the heap: an earlier message of the key is unsettled. */
+/** Heap position of a message that is not in the heap, because an earlier message with its key is unsettled. */
 const NOWHERE = 0xff_ff_ff_ff;
 
 /** The messages of one queue. */
 export class QueueMessages {
   readonly #table: MessageTable;
   readonly #queueId: number;
-  /** Messages that no earlier one of their key blocks, by the time from which on a worker can get them. */
+  /** Messages that no earlier message with the same key blocks, ordered by the time at which they become available. */
   readonly heap: DeadlineHeap;
   /** Fingerprints of all messages, for the state hash. */
   readonly sum = new PrintSum();
-  /** Number of messages, and how many of them were handed out last. */
+  /** Number of unsettled messages, and how many of them have a lease, expired or not. */
   size = 0;
   leased = 0;
   #isDeleted = false;
@@ -42,7 +42,7 @@ export class QueueMessages {
     this.heap = new DeadlineHeap(table.tuning.queueHeapMin, table.placed);
   }
 
-  /** A message; undefined when it is not held, or when the queue was deleted. */
+  /** Looks up a leased or deferred message; undefined if there is none, or if the queue was deleted. */
   find(partition: number, offset: number): HeldMessage | undefined {
     const address = this.#isDeleted ? NONE : this.#table.find(this.#queueId, partition, offset);
     return address < 0 ? undefined : this.#table.read(address);
@@ -53,12 +53,12 @@ export class QueueMessages {
     return keyHash !== 0 && this.#table.lastOfKey(this.#queueId, partition, keyHash) >= 0;
   }
 
-  /** Messages that a worker can get now, at most `max`, those first that were ready first. */
+  /** Up to `max` messages that a worker can lease now, in the order in which they became available. */
   ready(nowMs: number, max: number): readonly HeldMessage[] {
     return this.heap.due(nowMs, max).map((address) => this.#table.read(address));
   }
 
-  /** Makes `ready` leave out a message until a time, or until it changes. This is not a part of the state. */
+  /** Hides a message from `ready` until `untilMs`, or until the message changes. This is not replicated state. */
   postpone({ partition, offset }: HeldMessage, untilMs: number): void {
     const address = this.#table.find(this.#queueId, partition, offset);
     this.heap.remove(this.#table.placeOf(address));
@@ -140,14 +140,14 @@ export class QueueMessages {
   }
 }
 
-/** The memory of all messages. */
+/** Stores the unsettled messages of all work queues. */
 export class MessageTable {
   readonly tuning: TopicsTuning;
   readonly #arena: SlotArena;
   readonly #byOffset = new AddressTable();
   /** Address of the last unsettled message of each key, in queues that are ordered by key. */
   readonly #lastOfKey = new AddressTable();
-  /** Messages of all queues that exist. */
+  /** Number of stored messages, excluding those of deleted queues. */
   size = 0;
 
   constructor(tuning: TopicsTuning) {
@@ -188,7 +188,7 @@ export class MessageTable {
     };
   }
 
-  /** Writes everything of a message except its places in the heap and among the messages of its key. */
+  /** Stores all fields of a message, except its heap position and its link to the next message with the same key. */
   write(address: number, queueId: number, message: HeldMessage): void {
     this.#arena.seek(address);
     const { view, at } = this.#arena;

@@ -44,23 +44,23 @@ export class Queue {
     return this.#next[partition] ?? 0;
   }
 
-  /** Number of messages of a partition that were given up. */
+  /** Number of messages of a partition that were dead-lettered or dropped as failed. */
   deadOf(partition: number): number {
     return this.#dead[partition] ?? 0;
   }
 
-  /** Number of messages that were given up. */
+  /** Number of messages, over all partitions, that were dead-lettered or dropped as failed. */
   get deadCount(): number {
     return this.#dead.reduce((sum, count) => sum + (count ?? 0), 0);
   }
 
   advance(partition: number, nextOffset: number, deadCount: number): void {
-    assert(nextOffset >= this.nextOf(partition), "A queue never goes back");
+    assert(nextOffset >= this.nextOf(partition), "A queue's offset must not decrease");
     this.#next[partition] = nextOffset;
     this.#dead[partition] = deadCount;
   }
 
-  /** Adds everything of this queue to a hash of the state. */
+  /** Adds the whole state of this queue to the state hash. */
   addTo(sum: PrintSum): void {
     const { id, topicId, group, settings } = this;
     const text = JSON.stringify([id, topicId, group, settings, this.#next, this.#dead]);
@@ -88,7 +88,7 @@ export class QueueTable {
     return this.#byId.size;
   }
 
-  /** Messages of all queues that are not settled. */
+  /** Number of unsettled (leased or deferred) messages in all queues. */
   get heldCount(): number {
     return this.#messages.size;
   }
@@ -142,7 +142,7 @@ export class QueueTable {
       const isNew = offset >= queue.nextOf(partition);
       assert(isNew === isNewMessage(command), `Message ${offset} of ${queue.group} is held once`);
       const isKnown = isNew || queue.messages.find(partition, offset) !== undefined;
-      assert(isKnown, `Message ${offset} of ${queue.group} is not settled`);
+      assert(isKnown, `Message ${offset} of ${queue.group} must not be settled yet`);
     }
     queue.messages.put(message);
   }
@@ -195,7 +195,7 @@ export class QueueTable {
     }
   }
 
-  /** Adds everything of all queues to a hash of the state. */
+  /** Adds the whole state of all queues to the state hash. */
   addTo(sum: PrintSum): void {
     for (const queue of this.#byId.values()) queue.addTo(sum);
   }

@@ -6,7 +6,7 @@ export interface RetentionRule {
   readonly maxBytes: number;
 }
 
-/** No limit at all. */
+/** The retention rule that keeps records for ever. */
 export const NO_RULE: RetentionRule = { ttlMs: 0, maxBytes: 0 };
 
 /** Combines the rules of a partition, its topic and all topics, in this order: the first that sets a field wins. */

@@ -26,7 +26,7 @@ const WRITE_MODES = ["sealed", "rocket"] as const;
 /** `sealed`: records are written to the log. `rocket`: the leader keeps them in memory only. */
 export type WriteMode = (typeof WRITE_MODES)[number];
 
-/** The number of a mode in the log. */
+/** The number that encodes a topic's write mode in the log. */
 export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode);
 
 /**
@@ -38,11 +38,11 @@ export interface Topic {
   readonly name: string;
   readonly mode: WriteMode;
   readonly createdMs: number;
-  /** Never decreases. When it grows, the arrays below are replaced by longer ones. */
+  /** Number of partitions. It never decreases. When it grows, the arrays below are replaced by longer ones. */
   partitions: number;
   startOffset: Float64Array;
   nextOffset: Float64Array;
-  /** Stored bytes of all records ever, and of those below the floor. */
+  /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
   bytesTotal: Float64Array;
   bytesBelow: Float64Array;
   /** On the leader: the next offset after all records in its log, committed or not. On other nodes equal to `nextOffset`. */
@@ -97,11 +97,11 @@ export class TopicsState {
   topicIdMax = 0;
   /** Number of topics that this state has deleted. */
   topicsDeleted = 0;
-  /** The log contains no commands of higher levels (`model/features.ts`). */
+  /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
   featureLevel = 0;
   idempotencyTtlMs = 0;
   idempotencyKeysMax = 0;
-  /** Idempotency keys that were dropped before they expired, because there were too many: the limit may be too small. */
+  /** Number of idempotency keys evicted before their expiry because there were too many: the limit may be too small. */
   keysDroppedEarly = 0;
   #allTopicsRule: RetentionRule = NO_RULE;
   #partitionCount = 0;
@@ -339,7 +339,7 @@ export class TopicsState {
   #create(command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic {
     const known = this.#byId.get(command.topicId);
     if (known !== undefined) {
-      // A base and the delta after it may both state the same topic. The number of partitions never decreases.
+      // A base snapshot and the delta after it may both state the same topic. The number of partitions never decreases.
       const added = command.partitions - known.partitions;
       if (added <= 0) return known;
       addPartitions(known, command.partitions);

@@ -19,7 +19,7 @@ export const noSuchPartition = (
     { partitions },
   );
 
-/** The refusal of a produce request with an idempotency key to a rocket topic. */
+/** The refusal of a produce request with an idempotency key to a rocket (in-memory) topic. */
 export const NO_ROCKET_KEY = refuse(
   "invalid_parameter",
   "A rocket topic takes no idempotency_key: the leader keeps its data in memory only",

@@ -3,7 +3,7 @@
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Topic, WriteMode } from "./state.ts";
 
-/** Settings of a new topic that the request does not state. */
+/** Defaults for the settings that a request to create a topic leaves out. */
 export interface TopicDefaults {
   readonly partitions: number;
   readonly mode: WriteMode;
@@ -17,7 +17,7 @@ export interface TopicRequest {
   /** Milliseconds for which records are kept; 0: no limit. */
   readonly ttlMs?: number | undefined;
   readonly maxBytes?: number | undefined;
-  /** Required if `partitions` is not stated. */
+  /** Defaults for omitted settings. Required if `partitions` is omitted. */
   readonly defaults?: TopicDefaults;
   /** Whether the request is refused when the topic exists with other settings. */
   readonly isStrict?: boolean;

@@ -7,15 +7,15 @@ export interface TopicsTuning {
   readonly groupPageBytes: number;
   /** Entries in one block of a topic's sorted list of groups. At least 2. */
   readonly groupBlockAddressesMax: number;
-  /** Groups that each change frees or moves, so that memory shrinks when groups are deleted. At least 4. */
+  /** Number of groups that each change frees or moves, so that memory shrinks when groups are deleted. At least 4. */
   readonly groupsSweptPerChange: number;
   /** Bytes of a memory page for idempotency keys. A key must fit with its outcome. */
   readonly keyPageBytes: number;
   /** Bytes of a memory page for held messages of work queues. At least 48. */
   readonly queuePageBytes: number;
-  /** Held messages that the memory of a new queue has space for. */
+  /** Initial capacity of a work queue's heap of unsettled messages. */
   readonly queueHeapMin: number;
-  /** Settled messages of work queues for which a node remembers the lease. */
+  /** Number of settled queue messages whose lease a node remembers, to answer repeated acknowledgements. */
   readonly settlementsKept: number;
 }
 

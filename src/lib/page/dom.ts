@@ -40,7 +40,7 @@ export function makeTable(
   const table = make("table", [make("thead", [make("tr", head)]), make("tbody", body)]);
   table.ariaLabel = caption;
   const place = make("div", [table], "scroll");
-  // Needs a name and keyboard focus, because otherwise it could only be scrolled with a mouse.
+  // The scrolling container needs a label and keyboard focus, or it could only be scrolled with a mouse.
   place.role = "region";
   place.ariaLabel = caption;
   place.tabIndex = 0;

@@ -1,4 +1,4 @@
-// Files as a recovery opens them: sealed segments, archives, segments that the manifest does not list, and saved state.
+// Opens files during recovery: sealed segments, archives, segments that the manifest does not list, and saved state.
 
 import { FatalError } from "../../lib/fatal.ts";
 import type { CommandCursor } from "../../model/command-codec.ts";
@@ -48,7 +48,7 @@ export function writeAgain(files: Files, name: string, from: number, to: number)
   files.sync(name);
 }
 
-/** Creates a segment that is filled with zeros behind its header. */
+/** Creates a segment that is filled with zeros after its header. */
 export function prepareSegment(files: Files, header: SegmentHeader): void {
   const name = fileName(header.sequence, "log");
   runJob(files, {
@@ -127,7 +127,7 @@ export function recoverArchive(
   }
 }
 
-/** Whether all items of a delta have valid checksums. */
+/** Whether all items of a state delta have valid checksums. */
 export function isWhole(files: Files, name: string): boolean {
   try {
     verifyBase(files, name);
@@ -139,7 +139,7 @@ export function isWhole(files: Files, name: string): boolean {
 }
 
 /**
- * Loads the base into the state. Undefined if there is none, or if it is damaged but not needed: as long as no entry was
+ * Loads the base snapshot into the state. Undefined if there is none, or if it is damaged but not needed: as long as no entry was
  * reclaimed, the log contains everything that the base does.
  */
 export function foldBase(
@@ -169,7 +169,7 @@ export function foldBase(
   }
 }
 
-/** Passes every item of a delta or base to `fold`. */
+/** Passes every item of a delta or base snapshot to `fold`. */
 export function foldFile(
   files: Files,
   name: string,

@@ -16,7 +16,7 @@ const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 /**
  * Creates `ayder_VERSION_ARCHITECTURE.deb` in a directory.
  * @param options.executable The program to package. It needs glibc.
- * @param options.effort Compression level, from 0 to 9. Tests use 0.
+ * @param options.effort Compression level, from 1 to 9. Tests use 0: no compression.
  * @returns The path of the package.
  */
 export async function createDebianPackage(options: {
@@ -66,7 +66,8 @@ export async function createDebianPackage(options: {
     const path = join(directory, `ayder_${version}_${architecture}.deb`);
     // Using the commit time for all timestamps makes the package reproducible.
     const env = { ...process.env, SOURCE_DATE_EPOCH: String(changedAt.getTime() / 1000) };
-    await $`dpkg-deb --root-owner-group -Zxz -z${effort} --build ${root} ${path}`.env(env).quiet();
+    const compression = effort === 0 ? ["-Znone"] : ["-Zxz", `-z${effort}`];
+    await $`dpkg-deb --root-owner-group ${compression} --build ${root} ${path}`.env(env).quiet();
     return path;
   } finally {
     await rm(root, { recursive: true, force: true });

@@ -108,7 +108,8 @@ holds first second
 echo "removed and installed again: the records are still there"
 
 inside dpkg --purge ayder
-left=$(inside find / -xdev -name '*ayder*' -newer /ayder.deb -not -path '/tmp/*' -not -path '/proc/*' -not -path '/*/log/*')
+# The upper layer of the overlay has every file that was created in the container.
+left=$(cd "$work/changes" && find . -name '*ayder*' -newer ayder.deb -not -path './tmp/*' -not -path '/*/log/*')
 [ -z "$left" ] || fail "the purge left $left"
 if inside getent passwd ayder; then fail "the purge left the user"; fi
 echo "purged: nothing is left"

@@ -2,9 +2,10 @@
 // and after they have expired. For a longer test: `CERTIFICATE_S=60 RENEWALS=8`.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync } from "node:fs";
 import { Prng } from "../../src/lib/prng.ts";
 import { CertificateSteps } from "../support/certificates/documented-steps.ts";
-import { testDirectory } from "../support/disk/test-directory.ts";
+import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { headersOf } from "../support/process/node-client.ts";
@@ -16,7 +17,11 @@ setDefaultTimeout(120_000 + Number(RENEWALS) * (LIFE_S + 20) * 1000);
 const ELECTION_MS_MAX = 8000;
 const ATTEMPT_MS_MAX = 2000;
 /** Time between two writes of a client. */
-const PAUSE_MS = 10;
+const PAUSE_MS = 50;
+
+// The tests run at the same time, because each mostly waits for its certificates to expire.
+const directory = temporaryDirectory();
+afterAll(directory.clean);
 
 // The test's own requests accept any certificate. The measured clients verify certificates.
 const { NODE_TLS_REJECT_UNAUTHORIZED: before = "" } = process.env;
@@ -102,8 +107,8 @@ async function renew(cluster: Cluster, steps: CertificateSteps, commands: string
 const start = (steps: CertificateSteps): Promise<Cluster> =>
   startCluster({ isHttps: true, isTls: false, envOf: (node) => steps.envOf(`node${node + 1}`) });
 
-test("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
-  const path = testDirectory();
+test.concurrent("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
+  const path = mkdtempSync(`${directory.path}/`);
   const steps = await CertificateSteps.begin(path, LIFE_S);
   await using cluster = await start(steps);
   const random = new Prng(7);
@@ -114,7 +119,6 @@ test("renewing certificates and their authority under load delays no write longe
     random,
   });
   await load.createTopic();
-  load.start();
   const writers = [true, false].map(
     (keepalive) => new StrictWriter(cluster, steps.read("certs/ca.pem"), keepalive),
   );
@@ -124,6 +128,7 @@ test("renewing certificates and their authority under load delays no write longe
 
   for (let renewal = 0; renewal < Number(RENEWALS); renewal++) {
     const endMs = Date.now() + LIFE_S * 1000;
+    load.start();
     if (renewal % 2 === 0)
       for (const commands of steps.commandsOf("Renew certificates"))
         await renew(cluster, steps, commands);
@@ -142,12 +147,12 @@ test("renewing certificates and their authority under load delays no write longe
     killed?.start();
     await cluster.ready();
     await load.more(10);
+    await load.stop();
     const halfMs = endMs - (LIFE_S * 1000) / 2;
-    await cluster.until("half of their life is over", () => Date.now() > halfMs, LIFE_S * 1000);
+    await Bun.sleep(new Date(halfMs));
   }
 
   for (const writer of writers) await writer.stop();
-  await load.stop();
   const figures = writers.map(({ writes, longestMs, refusals }) => ({
     writes,
     longestMs: Math.round(longestMs),
@@ -161,14 +166,14 @@ test("renewing certificates and their authority under load delays no write longe
   }
 });
 
-test.each(["Renew certificates", "Renew expired certificates"])(
+test.concurrent.each(["Renew certificates", "Renew expired certificates"])(
   "nodes with expired certificates connect again after the commands of '%s', without a restart",
   async (heading) => {
-    const path = testDirectory();
+    const path = mkdtempSync(`${directory.path}/`);
     const steps = await CertificateSteps.begin(path, LIFE_S);
     const endMs = Date.now() + LIFE_S * 1000;
     await using cluster = await start(steps);
-    await cluster.until("they have ended", () => Date.now() > endMs, 2 * LIFE_S * 1000);
+    await Bun.sleep(new Date(endMs));
     for (const node of await cluster.followers()) {
       await node.kill();
       node.start();

@@ -137,19 +137,19 @@ export function sqlTests(client: () => ContractClient): void {
     test("reads the newest records from one time on, and says so", async () => {
       const topic = await client().topic(2);
       for (let n = 0; n < 6; n++) {
-        await client().post(`/broker/topics/${topic}/produce?partition=${n < 4 ? 0 : 1}`, { n });
+        await client().post(`/broker/topics/${topic}/produce?partition=${n < 5 ? 0 : 1}`, { n });
         await Bun.sleep(3);
       }
       const select = `select value->>'n' from ${quoted(topic)} order by 1`;
 
       const { json } = await sql({ sql: select, records_max: 4 });
 
-      // The newest two records of each partition have the values 2, 3, 4 and 5.
+      // Three of the four newest records are in the first partition.
       expect(json.rows).toEqual([[2], [3], [4], [5]]);
       expect(json.stats).toMatchObject({ records: 4, covers: "page" });
       expect(json.stats.tables[topic]).toEqual({
         records: 4,
-        next_offsets: [4, 2],
+        next_offsets: [5, 1],
         since_ms: expect.any(Number),
       });
       expect((await sql({ sql: select, since: "1h" })).json.stats.records).toBe(6);

@@ -7,7 +7,7 @@ import { join } from "node:path";
 const ROOT = join(import.meta.dir, "../../..");
 const START_MS_MAX = 30_000;
 const EXIT_MS_MAX = 30_000;
-const POLL_MS = 5;
+const POLL_MS = 10;
 // `NODE_LINES=1` prints the last log lines of every node.
 const { NODE_LINES } = process.env;
 const showsLines = NODE_LINES === "1";

@@ -182,7 +182,7 @@ class Target {
   /** Stores a record of the backup, unless an earlier run has already stored it. */
   async take(record: StoredRecord): Promise<void> {
     const partition = this.#partitions[record.partition];
-    assert(partition !== undefined, "A topic has the partitions that it was made with");
+    assert(partition !== undefined, "A topic must have the partitions that it was made with");
     partition.take(record.offset);
     if (partition.taken <= partition.found) return;
     const next = { ...record, nextOffset: partition.taken - 1 };

@@ -200,7 +200,7 @@ function completion(
   { print }: Voice,
 ): number {
   // The parser has already rejected other values.
-  assert(isShell(shell), `${shell} is a shell with a completion script`);
+  assert(isShell(shell), `${shell} must be a shell with a completion script`);
   const script = completionOf(shell);
   print(values.json ? JSON.stringify({ shell, script }) : script);
   return EXIT_CODES.ok;

@@ -219,21 +219,33 @@ export const SEGMENT_BYTES_MAX = 1_073_741_824;
 /** Bytes of a log entry beyond the request body in it: entry header, chunk headers, record headers. */
 export const ENTRY_OVERHEAD_BYTES_MAX = 131_072;
 
-assert(CONSUME_BYTES_DEFAULT <= CONSUME_BYTES_MAX, "The default reply fits the largest reply");
-assert(CONSUME_RECORDS_DEFAULT <= CONSUME_RECORDS_MAX, "The default list fits the largest list");
-assert(WAIT_MS_MAX < CONNECTION_IDLE_S * 1000, "A long poll ends before its connection is idle");
+assert(CONSUME_BYTES_DEFAULT <= CONSUME_BYTES_MAX, "The default reply must fit the largest reply");
+assert(
+  CONSUME_RECORDS_DEFAULT <= CONSUME_RECORDS_MAX,
+  "The default list must fit the largest list",
+);
+assert(
+  WAIT_MS_MAX < CONNECTION_IDLE_S * 1000,
+  "A long poll must end before its connection is idle",
+);
 assert(
   WRITE_TIMEOUT_MS_MAX < CONNECTION_IDLE_S * 1000,
-  "A write ends before its connection is idle",
+  "A write must end before its connection is idle",
 );
 assert(
   TAIL_KEEP_ALIVE_MS < CONNECTION_IDLE_S * 1000,
-  "A tail sends a keep-alive before its connection is idle",
+  "A tail must send a keep-alive before its connection is idle",
 );
-assert(STREAM_TIME_MS_MAX < CONNECTION_IDLE_S * 1000, "A query ends before its connection is idle");
-assert(STREAM_ROWS_MAX <= STREAM_LINES_MAX, "An NDJSON reply may have more rows than a JSON reply");
-assert(BODY_DEADLINE_MS % ALARM_TICK_MS === 0, "Deadlines are whole ticks");
+assert(
+  STREAM_TIME_MS_MAX < CONNECTION_IDLE_S * 1000,
+  "A query must end before its connection is idle",
+);
+assert(
+  STREAM_ROWS_MAX <= STREAM_LINES_MAX,
+  "An NDJSON reply must allow at least as many rows as a JSON reply",
+);
+assert(BODY_DEADLINE_MS % ALARM_TICK_MS === 0, "Deadlines must be whole ticks");
 assert(
   RECORD_HEADERS_BYTES_MAX + KEY_BYTES_MAX < ENTRY_OVERHEAD_BYTES_MAX,
-  "The overhead of an entry covers one record's key and headers",
+  "The overhead of an entry must cover one record's key and headers",
 );

@@ -44,7 +44,7 @@ export class Admission {
   /** Releases reserved memory. */
   release(bytes: number): void {
     this.bytes -= bytes;
-    assert(this.bytes >= 0, `Bytes in flight are never below 0, not ${this.bytes}`);
+    assert(this.bytes >= 0, `Bytes in flight must never be below 0, not ${this.bytes}`);
     this.#sharing?.changed(this.bytes);
   }
 

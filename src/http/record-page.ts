@@ -170,7 +170,10 @@ export class RecordPage {
         this.#bytes = bytes;
         part.nextOffset = offset + 1;
       }
-      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${this.#topic.name} can be read`);
+      assert(
+        !cursor.isBroken,
+        `Records at ${slice.baseOffset} of ${this.#topic.name} must be readable`,
+      );
       part.nextOffset = Math.max(part.nextOffset, slice.baseOffset + slice.count);
     }
     return false;

@@ -235,7 +235,7 @@ export class TailSource implements StreamSource {
         traffic.recordsOut += 1;
         traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
       }
-      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} can be read`);
+      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
       this.#offsets[part] = Math.max(this.#offsets[part] as number, slice.baseOffset + slice.count);
     }
     const next = this.#offsets[part] as number;

@@ -25,7 +25,7 @@ const SLOT_BITS = 17;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
 const LIFE_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
 
-assert(limits.WAITERS_MAX <= SLOT_MASK, "Every slot has a number");
+assert(limits.WAITERS_MAX <= SLOT_MASK, "Every slot must have a number");
 
 /** The slot of a waiter: a number below the limit of waiting writes. */
 export const slotOf = (waiter: number): number => waiter & SLOT_MASK;
@@ -111,7 +111,7 @@ export class Waiters implements ProduceSink {
     reserved: number,
     timeoutMs: number,
   ): number {
-    assert(this.hasRoom, "A slot is opened only when there is room");
+    assert(this.hasRoom, "A slot must be opened only when there is room");
     const slot = this.#free.pop() ?? this.#another();
     this.#open += 1;
     this.#resolves[slot] = undefined;
@@ -145,7 +145,7 @@ export class Waiters implements ProduceSink {
       return slot;
     }
     const [oldest] = this.#abandoned;
-    assert(oldest !== undefined, "Slots are waiting, free or abandoned");
+    assert(oldest !== undefined, "Slots must be waiting, free or abandoned");
     this.#abandoned.delete(oldest);
     this.#lives[oldest] = ((this.#lives[oldest] as number) + 1) & LIFE_MASK;
     return oldest;
@@ -273,7 +273,7 @@ export class Waiters implements ProduceSink {
   /** Whether the completion belongs to the current generation of the slot. */
   #isOwed(slot: number, waiter: number): boolean {
     if (waiter >>> SLOT_BITS !== this.#lives[slot]) return false;
-    assert(this.#isTaken[slot] === true, `Slot ${slot} is completed once`);
+    assert(this.#isTaken[slot] === true, `Slot ${slot} must be completed only once`);
     return true;
   }
 

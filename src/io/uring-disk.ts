@@ -161,7 +161,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   watchLoop(order: LoopWatchOrder): void {
-    this.#jobs.tell({ kind: "watch", order });
+    this.#jobs.post({ kind: "watch", order });
   }
 
   open(name: string): DiskFile {
@@ -243,7 +243,7 @@ export class UringDisk implements WatchingDisk {
 
   run(job: DiskJob, token: number): void {
     assert(!this.#isClosed, "Cannot run a job: the disk is closed");
-    this.#jobs.hand({ kind: "job", token, job });
+    this.#jobs.submit({ kind: "job", token, job });
   }
 
   poll(): DiskCompletion[] {

@@ -42,7 +42,7 @@ export class WorkerClient {
         resolve();
       });
     });
-    this.tell({ kind: "start", directory, yields: use === "jobs" });
+    this.post({ kind: "start", directory, yields: use === "jobs" });
   }
 
   /** Number of tasks that are not answered yet. */
@@ -51,12 +51,12 @@ export class WorkerClient {
   }
 
   /** Sends a message that has no answer. */
-  tell(message: Extract<ToWorker, { kind: "start" | "slab" | "watch" }>): void {
+  post(message: Extract<ToWorker, { kind: "start" | "slab" | "watch" }>): void {
     this.#worker.postMessage(message);
   }
 
   /** Sends a task to the worker. If the worker has died, the task fails asynchronously, as if it had been tried. */
-  hand(message: Extract<ToWorker, { kind: "append" | "job" }>): void {
+  submit(message: Extract<ToWorker, { kind: "append" | "job" }>): void {
     const { token } = message;
     this.#owed.push(token);
     if (this.#death === undefined) this.#worker.postMessage(message);

@@ -35,7 +35,7 @@ export class WorkerDisk implements WatchingDisk {
   readonly #jobs: WorkerClient;
   /** Ids by which the append worker knows the shared buffers; 0 for a buffer that was not sent to the worker yet. */
   readonly #slabs = new WeakMap<Uint8Array, number>();
-  #slabsTold = 0;
+  #slabsSent = 0;
   #completions: DiskCompletion[] = [];
   #appendStarted = 0;
   #isClosed = false;
@@ -55,7 +55,7 @@ export class WorkerDisk implements WatchingDisk {
   }
 
   watchLoop(order: LoopWatchOrder): void {
-    this.#jobs.tell({ kind: "watch", order });
+    this.#jobs.post({ kind: "watch", order });
   }
 
   open(name: string): DiskFile {
@@ -84,7 +84,7 @@ export class WorkerDisk implements WatchingDisk {
     this.appends += 1;
     this.appendBytes += end - start;
     this.submits += 1;
-    this.#appender.hand({
+    this.#appender.submit({
       kind: "append",
       token,
       name: file.name,
@@ -126,7 +126,7 @@ export class WorkerDisk implements WatchingDisk {
 
   run(job: DiskJob, token: number): void {
     assert(!this.#isClosed, "Cannot run a job: the disk is closed");
-    this.#jobs.hand({ kind: "job", token, job });
+    this.#jobs.submit({ kind: "job", token, job });
   }
 
   poll(): DiskCompletion[] {
@@ -151,10 +151,10 @@ export class WorkerDisk implements WatchingDisk {
     const known = this.#slabs.get(slab);
     assert(known !== undefined, "Cannot append from memory that this disk did not allocate");
     if (known !== 0) return known;
-    this.#slabsTold += 1;
-    this.#slabs.set(slab, this.#slabsTold);
-    this.#appender.tell({ kind: "slab", slab: this.#slabsTold, bytes: slab });
-    return this.#slabsTold;
+    this.#slabsSent += 1;
+    this.#slabs.set(slab, this.#slabsSent);
+    this.#appender.post({ kind: "slab", slab: this.#slabsSent, bytes: slab });
+    return this.#slabsSent;
   }
 
   #complete(completion: DiskCompletion): void {

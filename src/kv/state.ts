@@ -246,7 +246,7 @@ export class KvState {
   }
 
   /** Tells all scans in progress that a key is about to change, to be created (`address` -1), or to be removed from memory. */
-  #tell(namespace: Namespace, key: Uint8Array, address: number): void {
+  #notifyScans(namespace: Namespace, key: Uint8Array, address: number): void {
     for (const walk of this.walks)
       walk.beforeChange(namespace.id, key, address < 0 ? undefined : this.#item(address));
   }
@@ -336,7 +336,7 @@ export class KvState {
 
   #put(namespace: Namespace, key: Uint8Array, reader: KvReader, known: number): void {
     const { isPut, cas } = reader;
-    if (this.walks.size > 0) this.#tell(namespace, key, known);
+    if (this.walks.size > 0) this.#notifyScans(namespace, key, known);
     if (known >= 0) this.#detach(namespace, known);
     if (!isPut && cas <= namespace.floor) {
       if (known < 0) return;
@@ -463,7 +463,7 @@ export class KvState {
     if (cas > namespace.floor) this.#bury(namespace, address, cas, keyBytes);
     else {
       this.#findSlot(namespace, address);
-      if (this.walks.size > 0) this.#tell(namespace, this.#item(address).key, address);
+      if (this.walks.size > 0) this.#notifyScans(namespace, this.#item(address).key, address);
       namespace.keys.remove(address);
       this.#arena.release(address);
     }

@@ -91,7 +91,7 @@ export class AddressTable {
   remove(hash: number, address: number): void {
     const isHere = take(this.#slots, hash, address);
     const isThere = this.#old !== undefined && take(this.#old, hash, address);
-    assert(isHere || isThere, "Only what was inserted is removed");
+    assert(isHere || isThere, "Only an inserted address may be removed");
     this.#size -= 1;
   }
 

@@ -91,14 +91,14 @@ export class OrderedAddresses {
 
   /** Replaces the address that the last `find` has returned. */
   replace(address: number, by: number): void {
-    assert(this.#here() === address, "Only the address that was just found is replaced");
+    assert(this.#here() === address, "Only the address that was just found may be replaced");
     const block = this.#blocks[this.#block] as Block;
     block.addresses[this.#place] = by;
   }
 
   /** Removes the address that the last `find` has returned. */
   remove(address: number): void {
-    assert(this.#here() === address, "Only the address that was just found is removed");
+    assert(this.#here() === address, "Only the address that was just found may be removed");
     const block = this.#blocks[this.#block] as Block;
     block.addresses.copyWithin(this.#place, this.#place + 1, block.count);
     block.count -= 1;

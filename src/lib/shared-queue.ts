@@ -26,7 +26,7 @@ const frameBytes = (byteCount: number): number => BYTES_AT + ((byteCount + 7) & 
 
 /** Creates the memory of a queue. @param bytes A power of two. */
 export function queueMemory(bytes: number): SharedArrayBuffer {
-  assert((bytes & (bytes - 1)) === 0, `A queue has a power of two as its size, not ${bytes}`);
+  assert((bytes & (bytes - 1)) === 0, `A queue must have a power of two as its size, not ${bytes}`);
   return new SharedArrayBuffer(FIELDS_BYTES + bytes);
 }
 

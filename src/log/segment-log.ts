@@ -245,10 +245,10 @@ export class SegmentLog {
     const { active } = this.segments;
     const file = this.#file;
     assert(file !== undefined, "The active segment must be open");
-    assert(this.#hasRoom(bytes), `A write of ${bytes} bytes fits a prepared segment`);
+    assert(this.#hasRoom(bytes), `A write of ${bytes} bytes must fit a prepared segment`);
     assert(
       write.firstIndex === active.chain.index + 1,
-      `Index ${write.firstIndex} follows ${active.chain.index}`,
+      `Index ${write.firstIndex} must follow ${active.chain.index}`,
     );
     const { slab } = write;
     putFrame(
@@ -296,7 +296,7 @@ export class SegmentLog {
     assert(index instanceof GrowingIndex, "The index of the active segment must be in memory");
     for (let at = write.start + FRAME_BYTES; at < write.end; at += header.bytes) {
       const isEntry = readEntryHeader(slab.view, at, header);
-      assert(isEntry, "A write holds whole entries");
+      assert(isEntry, "A write must hold whole entries");
       this.probe.recordsPerEntry.record(header.recordCount);
       const position = active.position + at - write.start;
       index.addEntry(slab.bytes, slab.view, at, header, position);
@@ -360,7 +360,7 @@ export class SegmentLog {
 
   /** Repeats a write for which the disk had no room. Nothing of it was synced, so the same bytes go to the same position. */
   #appendAgain({ slab, start, end }: SealedWrite): void {
-    assert(this.#file !== undefined, "A write is in flight to an open file");
+    assert(this.#file !== undefined, "A write must be in flight to an open file");
     const position = this.segments.active.position - (end - start);
     this.#disk.append(this.#file, slab.bytes, start, end, position, APPEND_TOKEN);
   }

@@ -194,7 +194,7 @@ export class SegmentSet {
   /** The segment that takes writes. */
   get active(): LiveSegment {
     const active = this.#segments.at(-1);
-    assert(active !== undefined, "There is always an active segment");
+    assert(active !== undefined, "The log must have an active segment");
     return active;
   }
 

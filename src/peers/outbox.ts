@@ -218,7 +218,7 @@ export class Outbox {
       queue.chunks.shift();
       chunk = queue.chunks[0];
     }
-    assert(chunk !== undefined && chunk.start < chunk.end, "Unsent frames are in a chunk");
+    assert(chunk !== undefined && chunk.start < chunk.end, "Unsent frames must be in a chunk");
     const at = chunk.start;
     while (chunk.start < chunk.end && !this.isExhausted) {
       const end = chunk.start + FRAME_HEADER_BYTES + chunk.view.getUint32(chunk.start, true);
@@ -259,5 +259,5 @@ function putHeader(
 }
 
 function assertMissing(): never {
-  assert(false, "The parts of a message hold as many bytes as were counted");
+  assert(false, "The parts of a message must hold as many bytes as were counted");
 }

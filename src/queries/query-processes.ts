@@ -178,7 +178,7 @@ export class QueryProcesses {
       const message = await process.ask(instruction);
       if (message === undefined) return undefined;
       const { head, body } = message;
-      assert(head.ask !== "start", "A process starts once");
+      assert(head.ask !== "start", "A process must start only once");
       if (head.ask === "end") {
         if (head.failure !== undefined) {
           this.#logger.error("query_failed", { error: head.failure });

@@ -75,7 +75,7 @@ function dispatch(state: RaftState, owed: Owed, message: RaftMessage): void {
     case "append":
     case "heartbeat":
     case "snapshot":
-      hearLeader(state, owed, message);
+      handleLeaderMessage(state, owed, message);
       break;
     case "appendReply":
       if (isLeader) takeAppendReply(state, owed, message);
@@ -106,7 +106,7 @@ function dispatch(state: RaftState, owed: Owed, message: RaftMessage): void {
   }
 }
 
-function hearLeader(state: RaftState, owed: Owed, message: LeaderMessage): void {
+function handleLeaderMessage(state: RaftState, owed: Owed, message: LeaderMessage): void {
   assert(
     state.role !== "leader",
     `Both ${state.nodeId} and ${message.from} lead term ${state.term}`,

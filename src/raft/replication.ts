@@ -193,7 +193,7 @@ export function beginTransfer(state: RaftState, owed: Owed, to: string, isAtOnce
   if (!isVoter(state.configuration, to)) return;
   state.transferee = to;
   state.electionElapsedTicks = 0;
-  if (isAtOnce) tellToStand(state, owed, to);
+  if (isAtOnce) sendTimeoutNow(state, owed, to);
   else if (!finishTransfer(state, owed)) state.progress.get(to)?.wantAppend();
 }
 
@@ -202,10 +202,10 @@ function finishTransfer(state: RaftState, owed: Owed): boolean {
   const { transferee } = state;
   if (transferee === undefined) return false;
   if (state.progress.get(transferee)?.matchIndex !== state.lastIndex) return false;
-  tellToStand(state, owed, transferee);
+  sendTimeoutNow(state, owed, transferee);
   return true;
 }
 
-function tellToStand(state: RaftState, owed: Owed, to: string): void {
+function sendTimeoutNow(state: RaftState, owed: Owed, to: string): void {
   send(state, owed, { kind: "timeoutNow", from: state.nodeId, to, term: state.term });
 }

@@ -46,17 +46,17 @@ export class Applier {
   apply(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
     assert(
       header.index === this.appliedIndex + 1,
-      `Entry ${header.index} follows ${this.appliedIndex}`,
+      `Entry ${header.index} must follow ${this.appliedIndex}`,
     );
     if (header.kind === ENTRY_KIND.commands) {
       const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
       const commands = this.#commands.reset(bytes, view, start, start + header.commandBytes);
       while (commands.next()) this.#command(commands, header.index);
-      assert(!commands.isBroken, `Entry ${header.index} holds whole commands`);
+      assert(!commands.isBroken, `Entry ${header.index} must hold whole commands`);
     } else {
       assert(
         header.kind === ENTRY_KIND.noOp,
-        `Entry ${header.index} is of a known kind, not ${header.kind}`,
+        `Entry ${header.index} must be of a known kind, not ${header.kind}`,
       );
     }
     this.appliedIndex = header.index;
@@ -67,7 +67,7 @@ export class Applier {
     else if (isKvCommand(commands.kind)) this.onKeyChange(this.#kv.apply(commands, index), index);
     else if (commands.kind === COMMAND.configured) {
       const command = commands.control();
-      assert(command?.kind === "configured", `Entry ${index} states a membership`);
+      assert(command?.kind === "configured", `Entry ${index} must state a membership`);
       this.configured = { membership: command.membership, index };
       this.onConfigured(command.membership, index);
     } else {
@@ -130,7 +130,7 @@ export class UnappliedEntries {
     for (const entry of this.#entries) {
       if (entry.index > until) break;
       const isEntry = readEntryHeader(entry.view, entry.at, this.#header);
-      assert(isEntry, "A sealed entry has a valid header");
+      assert(isEntry, "A sealed entry must have a valid header");
       applier.apply(entry.bytes, entry.view, entry.at, this.#header);
       this.#letGo(entry);
       count += 1;

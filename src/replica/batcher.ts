@@ -126,7 +126,7 @@ export class Batcher {
 
   /** Timestamp of the entry that is being filled. */
   get timestampMs(): number {
-    assert(this.#isOpen, "An entry is open");
+    assert(this.#isOpen, "An entry must be open");
     return this.#timestampMs;
   }
 
@@ -188,7 +188,7 @@ export class Batcher {
     request: ProduceRequest,
   ): void {
     const slab = this.#slab;
-    assert(this.#isOpen && slab !== undefined, "An entry is open");
+    assert(this.#isOpen && slab !== undefined, "An entry must be open");
     const { key, headers, body, ranges, count } = request;
     const start = this.#dataEnd;
     let at = start;
@@ -238,7 +238,10 @@ export class Batcher {
         if (at > 0) this.#chunkOf.set(key, at);
       }
     }
-    assert(chunk.baseOffset + chunk.count === baseOffset, "Offsets of a chunk are dense");
+    assert(
+      chunk.baseOffset + chunk.count === baseOffset,
+      "The offsets of a chunk must have no gaps",
+    );
     chunk.count += count;
     chunk.bytes += end - start;
     const runs = this.#runs.length;
@@ -249,7 +252,7 @@ export class Batcher {
 
   /** Appends a command to the open entry, in which `open` has reserved the space. */
   addCommand(write: (writer: ByteWriter) => void): void {
-    assert(this.#isOpen, "An entry is open");
+    assert(this.#isOpen, "An entry must be open");
     write(this.#commands);
     this.#commandCount += 1;
     this.added += 1;
@@ -269,7 +272,7 @@ export class Batcher {
 
   #sealAs(kind: number, isConfiguration = false): void {
     const slab = this.#slab;
-    assert(this.#isOpen && slab !== undefined, "An entry is open");
+    assert(this.#isOpen && slab !== undefined, "An entry must be open");
     const dataStart = this.#entryStart + ENTRY_HEADER_BYTES;
     if (this.#runs.length > 3 * this.#chunks.length) this.#gather(slab, dataStart);
     let at = this.#dataEnd;
@@ -334,16 +337,16 @@ export class Batcher {
 
   /** Appends an unchanged entry that another node has sealed. It must follow the last entry. */
   addEntry(bytes: Uint8Array, at: number, header: EntryHeader): void {
-    assert(!this.#isOpen, "A node that receives entries has no open entry of its own");
+    assert(!this.#isOpen, "A node that receives entries must have no open entry of its own");
     assert(
       header.previousChecksum === this.#chain.checksum && header.index === this.#chain.index + 1,
-      `Entry ${header.index} follows ${this.#chain.index} in the chain of checksums`,
+      `Entry ${header.index} must follow ${this.#chain.index} in the chain of checksums`,
     );
     if (this.#slab !== undefined && this.#entryStart + header.bytes > this.#writeLimit)
       this.#closeWrite();
     if (this.#slab === undefined) this.#openWrite(FRAME_BYTES + header.bytes);
     const slab = this.#slab;
-    assert(slab !== undefined, "A write is open");
+    assert(slab !== undefined, "A write must be open");
     slab.bytes.set(bytes.subarray(at, at + header.bytes), this.#entryStart);
     if (this.#writeEntries === 0) this.#writeFirstIndex = header.index;
     this.#writeEntries += 1;
@@ -357,7 +360,7 @@ export class Batcher {
    * the pins of the removed entries.
    */
   cut(end: ChainEnd, first: SealedEntry): void {
-    assert(!this.#isOpen, "Entries are truncated only while none is open");
+    assert(!this.#isOpen, "Entries must be truncated only while none is open");
     this.#chain = end;
     const isIn = (slab: Slab, from: number, to: number): boolean =>
       first.slab === slab && first.at >= from && first.at < to;
@@ -410,7 +413,7 @@ export class Batcher {
 
   #closeWrite(): void {
     const slab = this.#slab;
-    assert(slab !== undefined && !this.#isOpen, "A write is closed after its last entry");
+    assert(slab !== undefined && !this.#isOpen, "A write must be closed after its last entry");
     this.#slab = undefined;
     slab.pins -= 1;
     if (this.#writeEntries === 0) return;

@@ -67,12 +67,12 @@ export class Inbox {
       logger.warn("peer_message_malformed", { node: from.nodeId, bytes: bytes.length });
       return;
     }
-    time.heard(from.nodeId, peer.wallMs);
+    time.notePeerTime(from.nodeId, peer.wallMs);
     if (peer.kind === "control" && peer.control.kind === "empty")
       incarnations.sendMembership(from.nodeId);
     if (from.clusterId !== self.clusterId) return;
     if (peer.kind === "control") {
-      if (peer.control.kind === "full") transfers.heardFull(from.nodeId);
+      if (peer.control.kind === "full") transfers.notePeerDiskFull(from.nodeId);
       incarnations.handle(from, peer.control);
       healing.handle(from.nodeId, peer.control);
       return;
@@ -105,7 +105,10 @@ export class Inbox {
       time.follow(header.timestampMs);
       batcher.addEntry(entries, at, header);
     });
-    assert(batcher.chain.index === accepted.lastIndex, "Every accepted entry is in the batcher");
+    assert(
+      batcher.chain.index === accepted.lastIndex,
+      "Every accepted entry must be in the batcher",
+    );
   }
 
   /**

@@ -121,15 +121,15 @@ export class Incarnations {
     this.noteAcknowledged();
     const isDue = now - this.#toldMs >= tuning.positionTellMs;
     // Report a new durable index at once: otherwise only the leader knows it, and its successor could not detect stale data.
-    if (isDue || durableCommit > this.#toldIndex) this.#tellMembers(durableCommit);
+    if (isDue || durableCommit > this.#toldIndex) this.#sendPositions(durableCommit);
     this.#toldIndex = durableCommit;
     if (!isDue) return;
     this.#toldMs = now;
-    if (!this.isRemoved) this.#tellRemoved();
+    if (!this.isRemoved) this.#notifyRemoved();
   }
 
   /** Tells every other member how far this log is durable, and a member with an old copy of its data how far its log once was. */
-  #tellMembers(durableCommit: number): void {
+  #sendPositions(durableCommit: number): void {
     const { membership, transport } = this.#consensus;
     for (const { nodeId } of membership.members) {
       const { isConnected, hello } = transport.link(nodeId);
@@ -149,7 +149,7 @@ export class Incarnations {
    * Sends the membership to configured nodes that are not in it: a node that was offline when it was removed does not know
    * that.
    */
-  #tellRemoved(): void {
+  #notifyRemoved(): void {
     const { membership, self, transport } = this.#consensus;
     for (const { nodeId } of this.#addresses) {
       const { isConnected, hello } = transport.link(nodeId);

@@ -118,8 +118,8 @@ export class LogClock {
   }
 
   /** A message from a peer has arrived. Its wall clock was at `wallMs`. */
-  heard(nodeId: string, wallMs: number): void {
-    this.#peers.heard(nodeId, wallMs);
+  notePeerTime(nodeId: string, wallMs: number): void {
+    this.#peers.notePeerTime(nodeId, wallMs);
   }
 
   /** Milliseconds since the last message from a peer; `Infinity` when there was none. */

@@ -16,7 +16,7 @@ export class PeerClocks {
   }
 
   /** A message from a peer has arrived. Its wall clock was at `wallMs`. */
-  heard(nodeId: string, wallMs: number): void {
+  notePeerTime(nodeId: string, wallMs: number): void {
     this.#said.set(nodeId, { wallMs, atMs: this.#clock.monotonicMs() });
   }
 

@@ -56,7 +56,7 @@ export function recoverState(
   const appliedIndex = log.appliedChain.index;
   state.topicIdMax = Math.max(state.topicIdMax, log.topicIdMax);
   applier ??= new Applier(state, kv, appliedIndex);
-  assert(applier.appliedIndex === appliedIndex, "All committed entries are applied");
+  assert(applier.appliedIndex === appliedIndex, "All committed entries must be applied");
   kv.foldedIndex = appliedIndex - log.replayedEntries;
   const hardState = newest(log.hardState, folded, kv.foldedIndex, applier.configured);
   return { state, kv, log, applier, hardState };

@@ -367,7 +367,7 @@ export class Replica {
     // A membership takes effect once it is saved, and not before: a restart would not know of it.
     consensus.drive({ kind: "configured", configuration: membership, index });
     this.#incarnations.configured(membership);
-    this.#tellApplied();
+    this.#reportApplied();
     const isFenced = this.#incarnations.isOldCopy || !isMember(membership, this.self);
     if (isFenced !== this.raft.isFenced) consensus.drive({ kind: "fence", isFenced });
     // The members send nothing more to a removed node, so its reads would become stale without notice.
@@ -393,7 +393,7 @@ export class Replica {
     if (applied === undefined) return;
     this.#appliedChain = applied;
     if (this.state.featureLevel !== this.settings.savedLevel) this.settings.saveFormat();
-    this.#tellApplied();
+    this.#reportApplied();
     this.sink.submittedMs = this.writes.submittedMs;
     this.concerns.applied(this.appliedIndex, this.sink);
     this.callbacks.wake(this.appliedIndex);
@@ -403,7 +403,7 @@ export class Replica {
    * Tells Raft how far this node has applied. A membership counts as applied only once it is saved, and so do the entries after
    * it.
    */
-  #tellApplied(): void {
+  #reportApplied(): void {
     const { configurationIndex, isSavingMembership } = this.consensus;
     const index = isSavingMembership
       ? Math.min(this.appliedIndex, configurationIndex - 1)
@@ -431,7 +431,7 @@ export class Replica {
       this.#lastRoomMs = now;
       this.log.askRoom();
       this.log.reader.buffers.shrink();
-      this.transfers.tellFull();
+      this.transfers.reportDiskFull();
     }
     this.gate.logRoom();
     this.time.tick(now);

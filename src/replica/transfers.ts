@@ -32,7 +32,7 @@ export class Transfers {
   }
 
   /** A member reported that its disk is full. */
-  heardFull(nodeId: string): void {
+  notePeerDiskFull(nodeId: string): void {
     this.#fullMs.set(nodeId, this.#consensus.clock.monotonicMs());
   }
 
@@ -43,7 +43,7 @@ export class Transfers {
   }
 
   /** Tells the leader that this node's disk is full, so that the leader does not transfer leadership here. */
-  tellFull(): void {
+  reportDiskFull(): void {
     const { log, raft } = this.#consensus;
     const { leaderId } = raft;
     if (!log.isFull || leaderId === undefined || leaderId === raft.nodeId) return;

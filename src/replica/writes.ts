@@ -70,7 +70,7 @@ export class Writes {
    * its index.
    */
   propose(commands: readonly ControlCommand[]): number {
-    assert(commands.length > 0, "An entry has commands");
+    assert(commands.length > 0, "An entry must have commands");
     return this.#seal(commands, false);
   }
 
@@ -82,7 +82,7 @@ export class Writes {
   #seal(commands: readonly ControlCommand[], isConfiguration: boolean): number {
     const { batcher } = this;
     const { raft } = this.#consensus;
-    assert(raft.role === "leader", "A leader proposes commands");
+    assert(raft.role === "leader", "Only a leader may propose commands");
     if (batcher.isOpen) batcher.seal();
     const encoded = commands.map((command) => {
       const writer = new ByteWriter();

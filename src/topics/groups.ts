@@ -108,7 +108,7 @@ export class GroupTable {
       this.#topics.set(topicId, topic);
     }
     const known = this.#find(topic, partition, group);
-    if (this.#walks.size > 0) this.#tell(topicId, partition, group, known);
+    if (this.#walks.size > 0) this.#notifyScans(topicId, partition, group, known);
     const address = known < 0 ? this.#arena.take(FIXED_BYTES + group.length) : known;
     this.#arena.seek(address);
     const { bytes, view, at } = this.#arena;
@@ -141,7 +141,7 @@ export class GroupTable {
     const topic = this.#topics.get(topicId);
     const address = this.#find(topic, partition, group);
     if (topic === undefined || address < 0) return;
-    if (this.#walks.size > 0) this.#tell(topicId, partition, group, address);
+    if (this.#walks.size > 0) this.#notifyScans(topicId, partition, group, address);
     topic.remove(address);
     this.#arena.release(address);
     this.#size -= 1;
@@ -264,7 +264,7 @@ export class GroupTable {
   }
 
   /** Tells all state-hash scans that a group is about to change, or to be created (`address` -1). */
-  #tell(topicId: number, partition: number, group: Uint8Array, address: number): void {
+  #notifyScans(topicId: number, partition: number, group: Uint8Array, address: number): void {
     for (const walk of this.#walks)
       walk.beforeChange(
         topicId,

@@ -103,7 +103,7 @@ export class QueueMessages {
     if (address < 0) return false;
     const message = table.read(address);
     const place = table.placeOf(address);
-    assert(place !== NOWHERE, "The first message of a key is settled first");
+    assert(place !== NOWHERE, "The first message of a key must be settled first");
     this.heap.remove(place);
     const next = table.release(address);
     if (next >= 0) this.heap.add(table.read(next).readyMs, next);

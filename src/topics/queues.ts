@@ -140,7 +140,10 @@ export class QueueTable {
     const { partition, offset } = message;
     if (!isSaved) {
       const isNew = offset >= queue.nextOf(partition);
-      assert(isNew === isNewMessage(command), `Message ${offset} of ${queue.group} is held once`);
+      assert(
+        isNew === isNewMessage(command),
+        `Message ${offset} of ${queue.group} must be held only once`,
+      );
       const isKnown = isNew || queue.messages.find(partition, offset) !== undefined;
       assert(isKnown, `Message ${offset} of ${queue.group} must not be settled yet`);
     }
@@ -150,7 +153,7 @@ export class QueueTable {
   #settle(queue: Queue, command: CommandCursor, isSaved: boolean): void {
     const offset = messageOffsetOf(command);
     const wasHeld = queue.messages.remove(command.partition, offset);
-    assert(wasHeld || isSaved, `Message ${offset} of ${queue.group} is settled once`);
+    assert(wasHeld || isSaved, `Message ${offset} of ${queue.group} must be settled only once`);
     this.#settlements.add(queue.id, command.partition, offset, settledTagOf(command));
   }
 
@@ -163,7 +166,7 @@ export class QueueTable {
     }
     const queue = new Queue(queueId, topicId, group, settings, this.#messages);
     const ofTopic = this.#byName.get(topicId) ?? new Map<string, Queue>();
-    assert(!ofTopic.has(group), `Queue ${group} is created once`);
+    assert(!ofTopic.has(group), `Queue ${group} must be created only once`);
     this.#byId.set(queueId, queue);
     this.#byName.set(topicId, ofTopic.set(group, queue));
   }

@@ -48,17 +48,17 @@ function live(seed: number, hasQueues = true): void {
     });
 }
 
-describe("worlds of several nodes", () => {
+describe("simulations of several nodes", () => {
   const blocks = Array.from({ length: QUICK_SEEDS / SEEDS_PER_TEST }, (_, i) => i * SEEDS_PER_TEST);
-  test.each(blocks)("keep every promise in the seeds after %d", (first) => {
+  test.each(blocks)("violate no invariant in the seeds after %d", (first) => {
     for (let seed = first + 1; seed <= first + SEEDS_PER_TEST; seed++) live(seed);
   });
 
-  test.each(permanent)("keep every promise in seed %d: %s", (seed, text) =>
+  test.each(permanent)("violate no invariant in seed %d: %s", (seed, text) =>
     live(seed, text.startsWith("queues: ")),
   );
 
-  test("are the same when a seed is lived through twice", () => {
+  test("are the same when a seed runs twice", () => {
     for (let seed = 1; seed <= 8; seed++) {
       const first = runClusterSeed(seed, { keepTrace: true });
       const again = runClusterSeed(seed, { keepTrace: true });

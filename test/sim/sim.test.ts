@@ -20,15 +20,15 @@ function live(seed: number): void {
   if (failure !== undefined) throw new Error(`bun run sim --seed ${seed}`, { cause: failure });
 }
 
-describe("worlds", () => {
+describe("simulations", () => {
   const blocks = Array.from({ length: QUICK_SEEDS / SEEDS_PER_TEST }, (_, i) => i * SEEDS_PER_TEST);
-  test.each(blocks)("keep every promise in the seeds after %d", (first) => {
+  test.each(blocks)("violate no invariant in the seeds after %d", (first) => {
     for (let seed = first + 1; seed <= first + SEEDS_PER_TEST; seed++) live(seed);
   });
 
-  test.each(permanent)("keep every promise in seed %d: %s", (seed) => live(seed));
+  test.each(permanent)("violate no invariant in seed %d: %s", (seed) => live(seed));
 
-  test("are the same when a seed is lived through twice", () => {
+  test("are the same when a seed runs twice", () => {
     for (let seed = 1; seed <= 12; seed++) {
       const first = runSeed(seed, { keepTrace: true });
       const again = runSeed(seed, { keepTrace: true });

@@ -67,7 +67,7 @@ export class RocketRing {
   constructor(limits: RocketLimits, tuning: BrokerTuning = BROKER_TUNING) {
     assert(
       limits.partitionBytesMax <= limits.bytesMax,
-      "The limit of one partition is within the limit of all",
+      "The limit of one partition must be within the limit of all",
     );
     this.#limits = limits;
     this.#pageBytesMin = tuning.rocketPageBytesMin;
@@ -181,7 +181,7 @@ export class RocketRing {
   /** Evicts the oldest page. A page that its partition still writes to counts as new as its newest record. */
   #evict(): void {
     let page = this.#oldest;
-    assert(page !== undefined, "There is a page to drop");
+    assert(page !== undefined, "There must be a page to drop");
     while (page.isFresh && page.newer === undefined) {
       page.isFresh = false;
       this.#unlink(page);
@@ -189,14 +189,14 @@ export class RocketRing {
       page = this.#oldest as RocketPage;
     }
     const partition = this.#partitions.get(page.owner);
-    assert(partition?.oldest !== undefined, "A page belongs to a partition");
+    assert(partition?.oldest !== undefined, "A page must belong to a partition");
     this.evicted += partition.oldest.nextOffset - partition.oldest.firstOffset;
     this.#dropOldest(partition);
   }
 
   #dropOldest(partition: RocketPartition): void {
     const page = partition.oldest;
-    assert(page !== undefined, "A partition has a page to drop");
+    assert(page !== undefined, "A partition must have a page to drop");
     partition.storedBytes -= page.storedBytes;
     partition.oldest = page.newer;
     if (page.newer === undefined) partition.newest = undefined;

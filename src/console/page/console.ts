@@ -6,7 +6,7 @@ import { call, Refused, useToken, wordsOf } from "./api.ts";
 import { clusterView, otherNodes } from "./cluster-view.ts";
 import { groupsView } from "./groups-view.ts";
 import { keysView } from "./keys-view.ts";
-import { link, tell, type View } from "./parts.ts";
+import { link, showError, type View } from "./parts.ts";
 import { sqlView } from "./sql-view.ts";
 import { topicsView, topicView } from "./topics-view.ts";
 
@@ -50,17 +50,17 @@ async function refresh(): Promise<void> {
   if (document.hidden || !tokenForm.hidden) return;
   try {
     await view?.refresh?.();
-    tell("");
+    showError("");
   } catch (error) {
     if (error instanceof Refused && error.code === "unauthorized") askForToken("");
     else if (error instanceof Refused && error.code === "unreachable")
-      tell(
+      showError(
         otherNodes.length === 0
           ? "This node does not answer."
           : "This node does not answer. Other nodes: ",
         ...otherNodes.flatMap((url) => [link(url, url), document.createTextNode(" ")]),
       );
-    else tell(wordsOf(error));
+    else showError(wordsOf(error));
   }
 }
 

@@ -78,8 +78,8 @@ export function button(
     if (question !== undefined && !confirm(question)) return;
     element.disabled = true;
     act()
-      .then(() => tell(""))
-      .catch((error: unknown) => tell(wordsOf(error)))
+      .then(() => showError(""))
+      .catch((error: unknown) => showError(wordsOf(error)))
       .finally(() => {
         element.disabled = false;
       });
@@ -145,7 +145,7 @@ export function form(
 }
 
 /** Shows an error at the top of the page. An empty text hides it. */
-export function tell(text: string, ...more: readonly Node[]): void {
+export function showError(text: string, ...more: readonly Node[]): void {
   const notice = document.getElementById("notice");
   if (notice === null) return;
   notice.replaceChildren(text, ...more);

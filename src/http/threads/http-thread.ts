@@ -59,7 +59,7 @@ export class HttpThread {
   #cancelLetGo: () => void = () => undefined;
 
   /** @param tell Sends a message to the main thread. */
-  constructor(start: ThreadStart, logger: Logger, tell: (message: FromHttpThread) => void) {
+  constructor(start: ThreadStart, logger: Logger, post: (message: FromHttpThread) => void) {
     const { config, thread } = start;
     this.#config = config;
     this.#logger = logger;
@@ -77,9 +77,9 @@ export class HttpThread {
       this.#admission.sendContinue = (request) => {
         const client = this.#server?.requestIP(request) ?? undefined;
         if (client !== undefined)
-          tell({ kind: "continue", address: client.address, port: client.port });
+          post({ kind: "continue", address: client.address, port: client.port });
       };
-    const wake = (): void => tell(0);
+    const wake = (): void => post(0);
     this.#out = new QueueWriter(start.toLog, wake);
     this.#in = new QueueReader(start.toHttp, this.#take, wake);
     this.#broker = new RemoteBroker(this.#out, this.#send, this.#shared);

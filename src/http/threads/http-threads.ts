@@ -95,7 +95,7 @@ export class HttpThreads implements ProduceSink {
   }
 
   useTokens(tokens: readonly Token[]): void {
-    for (const thread of this.#threads) thread.tell({ kind: "tokens", tokens });
+    for (const thread of this.#threads) thread.post({ kind: "tokens", tokens });
   }
 
   /** Lets every thread listen with a new certificate, too. Resolves when all do. */
@@ -106,11 +106,11 @@ export class HttpThreads implements ProduceSink {
 
   /** Goes back to the former certificate. */
   keepFormer(): void {
-    for (const thread of this.#threads) thread.tell({ kind: "keepFormer" });
+    for (const thread of this.#threads) thread.post({ kind: "keepFormer" });
   }
 
   endWrites(): void {
-    for (const thread of this.#threads) thread.tell({ kind: "endWrites" });
+    for (const thread of this.#threads) thread.post({ kind: "endWrites" });
   }
 
   /**

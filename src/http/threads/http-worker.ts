@@ -10,7 +10,7 @@ declare const self: Worker;
 
 let thread: HttpThread | undefined;
 
-const tell = (message: FromHttpThread): void => {
+const post = (message: FromHttpThread): void => {
   self.postMessage(message);
 };
 
@@ -28,7 +28,7 @@ self.onmessage = ({ data }: MessageEvent<ToHttpThread>) => {
         write: (line) => process.stderr.write(inFormat(logFormat, line)),
         now: Date.now,
       });
-      thread = new HttpThread(data.start, logger, tell);
+      thread = new HttpThread(data.start, logger, post);
       return;
     }
     case "listen":
@@ -44,7 +44,7 @@ self.onmessage = ({ data }: MessageEvent<ToHttpThread>) => {
       thread?.endWrites();
       return;
     case "stop":
-      void thread?.stop(data.isForced).then(() => tell({ kind: "stopped" }));
+      void thread?.stop(data.isForced).then(() => post({ kind: "stopped" }));
       return;
     default:
       assertNever(data);
@@ -53,10 +53,10 @@ self.onmessage = ({ data }: MessageEvent<ToHttpThread>) => {
 
 function listen({ place }: Extract<ToHttpThread, { kind: "listen" }>): void {
   try {
-    if (thread !== undefined) tell({ kind: "listening", listening: thread.listen(place) });
+    if (thread !== undefined) post({ kind: "listening", listening: thread.listen(place) });
   } catch (error) {
     const reason = error instanceof FatalError ? error.reason : "unexpected";
-    tell({
+    post({
       kind: "failed",
       reason,
       message: error instanceof Error ? error.message : String(error),

@@ -122,7 +122,7 @@ export class OutgoingRequests {
       this.#unreadBytes += length + REQUEST_BYTES;
       this.#unmarkedBytes += length + REQUEST_BYTES;
       if (this.#unmarkedBytes < WINDOW_BYTES / 2) continue;
-      this.#tell(TO_LOG.window, this.#unmarkedBytes);
+      this.#sendSignal(TO_LOG.window, this.#unmarkedBytes);
       this.#unmarkedBytes = 0;
     }
   }
@@ -150,7 +150,7 @@ export class OutgoingRequests {
           if (bytes.length > 0) rest.enqueue(bytes.slice());
         },
         pull: () => {
-          this.#tell(TO_LOG.more, number);
+          this.#sendSignal(TO_LOG.more, number);
           return new Promise((served) => {
             open.served = served;
           });
@@ -189,11 +189,11 @@ export class OutgoingRequests {
     open.served?.();
     const queued = this.#queued.get(number);
     this.#queued.delete(number);
-    if (queued === undefined) this.#tell(TO_LOG.gone, number);
+    if (queued === undefined) this.#sendSignal(TO_LOG.gone, number);
     else this.#services.admission.release(queued.body.reserved);
   }
 
-  #tell(kind: number, number: number): void {
+  #sendSignal(kind: number, number: number): void {
     this.#out.begin(kind, 0);
     this.#out.numbers[this.#out.at] = number;
     this.#send();

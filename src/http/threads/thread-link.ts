@@ -56,11 +56,11 @@ export class ThreadLink {
     const [toLog, toHttp] = [queueMemory(QUEUE_BYTES), queueMemory(QUEUE_BYTES)];
     // A plain string would work when run from source, and fail in the compiled binary.
     this.#worker = new Worker(new URL("./http-worker.ts", import.meta.url).href);
-    const wake = (): void => this.tell(0);
+    const wake = (): void => this.post(0);
     this.out = new QueueWriter(toHttp, wake);
     this.#in = new QueueReader(toLog, this.#take, wake);
     this.requests = new IncomingRequests(parts, this.out, this.send);
-    this.#worker.onmessage = ({ data }: MessageEvent<FromHttpThread>) => this.#told(data);
+    this.#worker.onmessage = ({ data }: MessageEvent<FromHttpThread>) => this.#onMessage(data);
     const end = (why: string): void =>
       died(new FatalError("http_thread_failed", `HTTP thread ${number} has ended: ${why}`));
     this.#worker.onerror = (event) => {
@@ -68,7 +68,7 @@ export class ThreadLink {
       end(event.message);
     };
     this.#worker.addEventListener("close", () => end("it was closed"));
-    this.tell({
+    this.post({
       kind: "start",
       start: {
         config: parts.config,
@@ -82,21 +82,21 @@ export class ThreadLink {
   }
 
   /** Sends the thread a message that has no answer. */
-  tell(message: ToHttpThread): void {
+  post(message: ToHttpThread): void {
     this.#worker.postMessage(message);
   }
 
   /** Resolves when the thread listens. Port 0 selects a free one. */
   listen(place: Place): Promise<Listening> {
     this.#listening = Promise.withResolvers();
-    this.tell({ kind: "listen", place });
+    this.post({ kind: "listen", place });
     return this.#listening.promise;
   }
 
   /** Stops the server of the thread. Then ends the thread itself if `isForced`. */
   async stop(isForced: boolean): Promise<void> {
     this.#stopped = Promise.withResolvers();
-    this.tell({ kind: "stop", isForced });
+    this.post({ kind: "stop", isForced });
     await this.#stopped.promise;
     if (isForced) this.#worker.terminate();
   }
@@ -134,7 +134,7 @@ export class ThreadLink {
     if (synced === SYNCED_LATER) this.#traffic[slot] = undefined;
   }
 
-  #told(message: FromHttpThread): void {
+  #onMessage(message: FromHttpThread): void {
     if (message === 0) {
       this.out.publish();
       if (!this.#isReading) this.#read();
@@ -179,7 +179,7 @@ export class ThreadLink {
         this.send();
         return;
       case TO_LOG.topic:
-        this.#tellTopic(bytes.slice(from, from + byteCount));
+        this.#sendTopic(bytes.slice(from, from + byteCount));
         return;
       default:
         this.#services.logger.error("unknown_frame", { kind });
@@ -222,7 +222,7 @@ export class ThreadLink {
     }
   }
 
-  #tellTopic(name: Uint8Array): void {
+  #sendTopic(name: Uint8Array): void {
     const topic = this.#services.broker.topic(Buffer.from(name).toString());
     if (topic === undefined) return;
     this.out.begin(TO_HTTP.topic, name.length);

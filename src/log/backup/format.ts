@@ -124,7 +124,7 @@ export class BackupWriter {
   /** Encodes the header, with which the backup stream begins. */
   head(head: BackupHead): Uint8Array {
     const text = encodeText(JSON.stringify(head));
-    assert(text.length <= HEAD_TEXT_BYTES_MAX, "The list of parts fits its limit");
+    assert(text.length <= HEAD_TEXT_BYTES_MAX, "The list of parts must fit its limit");
     const bytes = new Uint8Array(HEAD_BYTES + text.length);
     const view = viewOf(bytes);
     view.setUint32(0, MAGIC_LOW, true);

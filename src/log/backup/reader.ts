@@ -96,7 +96,7 @@ export function readParts(
     piece: (part, position, bytes, place) => visitor.piece(part, position, bytes, backup, place),
   };
   feed(backup, own, advance);
-  assert(known !== undefined, "A backup that is complete has a head");
+  assert(known !== undefined, "A complete backup must have a header");
   return known;
 }
 

@@ -72,7 +72,7 @@ export class Restore implements BackupVisitor {
 
   piece(part: number, position: number, bytes: Uint8Array): void {
     const incoming = this.#incoming;
-    assert(incoming !== undefined, "A head comes before its parts");
+    assert(incoming !== undefined, "The header of a backup must come before its files");
     const { offer, tables, open } = this.#known;
     const offered = incoming.files[part];
     const table = tables[part - incoming.files.length];

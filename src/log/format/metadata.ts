@@ -89,7 +89,7 @@ export function encodeStateSlot(counter: number, state: HardState): Uint8Array {
     text = textOf({ vote, configurationIndex, membership });
   assert(
     STATE_TEXT_START + text.length <= STATE_SLOT_BYTES,
-    `A membership of ${state.membership.members.length} nodes fits its page`,
+    `A membership of ${state.membership.members.length} nodes must fit its page`,
   );
   view.setUint32(0, STATE_MAGIC, true);
   putU64(view, 8, counter);

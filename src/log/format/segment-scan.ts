@@ -198,7 +198,7 @@ export function visitEntries(
   };
   for (let position = from; position < end; ) {
     let at = need(position, Math.min(FRAME_BYTES, end - position));
-    assert(at >= 0, `${name} reaches to ${end}`);
+    assert(at >= 0, `${name} must reach to ${end}`);
     if (isFrameAt(window.view, at)) {
       position += FRAME_BYTES;
       continue;

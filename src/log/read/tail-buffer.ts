@@ -101,7 +101,7 @@ export class TailBuffer {
 
   /** Notes that `slab[start, end)` is at `position` of a segment. */
   place(slab: Slab, start: number, end: number, sequence: number, position: number): void {
-    assert(start < end && end <= slab.bytes.length, "A write lies within its slab");
+    assert(start < end && end <= slab.bytes.length, "A write must lie within its slab");
     const last = slab.extents.at(-1);
     if (
       last !== undefined &&

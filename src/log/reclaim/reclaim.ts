@@ -325,7 +325,7 @@ export class Reclaimer {
     this.#ask(run, { kind: "derive_archive", sequence, clusterId, validBytes }, () => {
       const bytes = files.map(fileName(sequence, "index"));
       const index = bytes && IndexFile.open(bytes, sequence, clusterId);
-      assert(index !== undefined, "An index that was just written can be read");
+      assert(index !== undefined, "An index that was just written must be readable");
       const firstIndex = run.olds[0]?.firstIndex ?? 0;
       const lastIndex = run.olds.at(-1)?.chain.index ?? 0;
       this.#finish(run, openArchive({ sequence, firstIndex, lastIndex, validBytes }, index));

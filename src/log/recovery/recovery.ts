@@ -159,7 +159,7 @@ class Recovery {
     this.#files = files;
     this.#options = options;
     const { meta, hardState, stateCounter } = options.identity;
-    assert(meta.clusterId !== "", "A log belongs to a cluster");
+    assert(meta.clusterId !== "", "A log must belong to a cluster");
     this.#meta = meta;
     this.#hardState = hardState;
     this.#stateCounter = stateCounter;

@@ -110,7 +110,7 @@ export class PartitionFeed implements StreamRecord {
         this.hasRecord = true;
         return "record";
       }
-      assert(!this.cursor.isBroken, `Records at ${slice.baseOffset} can be read`);
+      assert(!this.cursor.isBroken, `Records at ${slice.baseOffset} must be readable`);
       this.position = Math.max(this.position, slice.baseOffset + slice.count);
       this.#slices.shift();
       this.#enter();
@@ -273,7 +273,7 @@ export class RecordFeed {
 
   /** Consumes the record of the partition that `next` returned. Its bytes stay valid until the call of `next`. */
   consume(part: PartitionFeed): void {
-    assert(this.#known.pop() === part, "The consumed record is the next one");
+    assert(this.#known.pop() === part, "The consumed record must be the next one");
     part.consume();
     this.#unknown.push(part);
     this.consumed += 1;

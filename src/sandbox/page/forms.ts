@@ -2,7 +2,7 @@
 
 import { find, make, say } from "../../lib/page/dom.ts";
 import { call, wordsOf } from "./api.ts";
-import { refresh, tell } from "./node-view.ts";
+import { refresh, showError } from "./node-view.ts";
 
 interface Consumed {
   readonly messages: readonly {
@@ -79,7 +79,7 @@ function onSubmit(id: string, handle: (fields: FormData) => Promise<string>): vo
     handle(new FormData(form))
       .then(async (words) => {
         say(form, words);
-        tell("");
+        showError("");
         await refresh();
       })
       .catch((error: unknown) => say(form, wordsOf(error), true));

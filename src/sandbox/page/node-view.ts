@@ -39,7 +39,7 @@ export async function watchNode(): Promise<void> {
   try {
     await call("/api/visit");
   } catch (error) {
-    tell(wordsOf(error));
+    showError(wordsOf(error));
     find("state", HTMLParagraphElement).textContent = "No node";
     return;
   }
@@ -55,7 +55,7 @@ export async function watchNode(): Promise<void> {
 export async function refresh(): Promise<void> {
   try {
     const view = await call<View>("/api/view");
-    tell("");
+    showError("");
     if (view.state === "ready" && view.topics.length === 0 && !isFirstMade) {
       isFirstMade = true;
       await call("/api/topics", FIRST_TOPIC);
@@ -64,14 +64,14 @@ export async function refresh(): Promise<void> {
     }
     show(view);
   } catch (error) {
-    tell(wordsOf(error));
+    showError(wordsOf(error));
     if (error instanceof Refused && error.code === "no_visit")
       find("state", HTMLParagraphElement).textContent = "No node: press Start over";
   }
 }
 
 /** Shows a general error at the top of the page. An empty text hides it. */
-export function tell(text: string): void {
+export function showError(text: string): void {
   const notice = find("notice", HTMLParagraphElement);
   if (notice.textContent !== text) notice.textContent = text;
   notice.hidden = text === "";

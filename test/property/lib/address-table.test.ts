@@ -84,5 +84,5 @@ test("deleting a missing address throws", () => {
   const table = new AddressTable();
   table.insert(5, 1);
 
-  expect(() => table.remove(5, 2)).toThrow("Only what was inserted is removed");
+  expect(() => table.remove(5, 2)).toThrow("Only an inserted address");
 });

@@ -1,5 +1,7 @@
 // Diagnostics as JSON lines on standard error: one line per state change, none per request.
 
+import { LOG_MESSAGES } from "./log-messages.ts";
+
 /** Events that an operator has to act on or to decide about. `docs/operating/recovery.md` explains each of them. */
 export const ASKING_EVENTS: ReadonlySet<string> = new Set([
   "certificate_expired",
@@ -39,17 +41,18 @@ export function inFormat(format: LogFormat, line: string): string {
   return ONLY_FOR_PROGRAMS.includes(entry["event"]) ? "" : textOf(entry);
 }
 
-/** `13:04:05 Warning: The disk is full, free_bytes 120`: the message if there is one, or else the name of the event. */
+/** `13:04:05 Warning: The disk is full, free_bytes 120`: the text format. A caller's own message replaces the fields. */
 function textOf(entry: Readonly<Record<string, unknown>>): string {
   const { time, level, component: _, event, message, stack, see, ...facts } = entry;
   const label = { warn: "Warning: ", error: "Error: " }[String(level)] ?? "";
   const details = Object.entries(facts).map(([name, value]) => `${name} ${String(value)}`);
-  const said = message === undefined ? [event, ...details].join(", ") : String(message);
+  const isStandard = message === LOG_MESSAGES[String(event)];
+  const said = isStandard ? [message ?? event, ...details].join(", ") : String(message);
   const more = [stack, see === undefined ? undefined : `To find out what to do: ${see}`];
   return [`${String(time).slice(11, 19)} ${label}${said}`, ...more.filter(Boolean), ""].join("\n");
 }
 
-/** Writes one JSON line: `time`, `level`, `component`, a fixed `event` word, and ids. Never prose with values mixed in. */
+/** Writes one JSON line: `time`, `level`, `component`, a fixed `event` name, a `message` for people, and further fields. */
 export interface Logger {
   debug(event: string, fields?: Readonly<Record<string, unknown>>): void;
   info(event: string, fields?: Readonly<Record<string, unknown>>): void;
@@ -75,7 +78,8 @@ export function createLogger(options: {
     if (RANK[at] < RANK[level]) return;
     const page = ASKING_EVENTS.has(event) && PAGE;
     const time = new Date(now()).toISOString();
-    write(`${JSON.stringify({ time, level: at, component, event, ...fields, ...page })}\n`);
+    const head = { time, level: at, component, event, message: LOG_MESSAGES[event] };
+    write(`${JSON.stringify({ ...head, ...fields, ...page })}\n`);
   };
   return {
     debug: (event, fields) => line("debug", event, fields),

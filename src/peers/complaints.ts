@@ -9,7 +9,7 @@ const KEYS_MAX = 256;
 /** Logs warnings, each kind at most once a minute. */
 export class Complaints {
   readonly #logger: Logger;
-  readonly #said = new Map<string, { readonly ms: number; unsaid: number }>();
+  readonly #said = new Map<string, { readonly ms: number; suppressed: number }>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -28,16 +28,16 @@ export class Complaints {
     const key = `${event} ${about}`;
     const before = this.#said.get(key);
     if (before !== undefined && nowMs - before.ms < QUIET_MS) {
-      before.unsaid += 1;
+      before.suppressed += 1;
       return;
     }
-    const unsaid = before?.unsaid ?? 0;
+    const suppressed = before?.suppressed ?? 0;
     this.#said.delete(key);
     if (this.#said.size >= KEYS_MAX) {
       const [oldest] = this.#said.keys();
       if (oldest !== undefined) this.#said.delete(oldest);
     }
-    this.#said.set(key, { ms: nowMs, unsaid: 0 });
-    this.#logger.warn(event, unsaid === 0 ? fields : { ...fields, unsaid });
+    this.#said.set(key, { ms: nowMs, suppressed: 0 });
+    this.#logger.warn(event, suppressed === 0 ? fields : { ...fields, suppressed });
   }
 }

@@ -12,7 +12,7 @@ export interface PeerLogLine {
   readonly peer?: string;
   readonly reason?: string;
   readonly detail?: string;
-  readonly unsaid?: number;
+  readonly suppressed?: number;
 }
 
 /** A transport with its received messages and log lines. */

@@ -2,7 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { EXIT_CODES } from "../../../src/lib/fatal.ts";
-import { ASKING_EVENTS, createLogger } from "../../../src/lib/logger.ts";
+import { LOG_MESSAGES } from "../../../src/lib/log-messages.ts";
+import { ASKING_EVENTS, createLogger, inFormat } from "../../../src/lib/logger.ts";
 
 const page = await Bun.file("docs/operating/recovery.md").text();
 
@@ -32,4 +33,26 @@ test("only log lines that need an operator name the page", () => {
   logger.info("started");
 
   expect(lines.map((line) => JSON.parse(line).see)).toEqual(["ayder docs recovery", undefined]);
+});
+
+test("every log event has a message", async () => {
+  const calls = /\b(?:debug|info|warn|error|report)\("([a-z_]+)"[^;]*/g;
+  const bare: string[] = [];
+  for await (const file of new Bun.Glob("src/**/*.ts").scan())
+    for (const [call, event = ""] of (await Bun.file(file).text()).matchAll(calls))
+      if (!(event in LOG_MESSAGES) && !/[ {]message\b/.test(call)) bare.push(event);
+  expect(bare).toEqual([]);
+});
+
+test("the text format shows the standard message with the fields, or only the caller's message", () => {
+  const lines: string[] = [];
+  const write = (line: string): void => void lines.push(inFormat("text", line));
+  const logger = createLogger({ level: "info", component: "main", write, now: () => 0 });
+  logger.warn("peer_unreachable", { peer: "node2" });
+  logger.warn("backup_failed", { message: "Cannot read a file", index: 7 });
+
+  expect(lines).toEqual([
+    "00:00:00 Warning: Cannot reach a peer, peer node2\n",
+    "00:00:00 Warning: Cannot read a file\n",
+  ]);
 });

@@ -27,7 +27,7 @@ test("the same warning is logged at most once per minute, with the number of sup
   complaints.warn("refused", "b", { peer: "b" }, 20);
   complaints.warn("refused", "a", { peer: "a" }, 60_000);
 
-  expect(lines.map(({ peer, unsaid }) => [peer, unsaid])).toEqual([
+  expect(lines.map(({ peer, suppressed }) => [peer, suppressed])).toEqual([
     ["a", undefined],
     ["b", undefined],
     ["a", 2],

@@ -31,7 +31,7 @@ export interface FormingOptions {
   /** The highest feature level that this node supports. */
   readonly featureLevel: number;
   readonly randomId: () => string;
-  /** Thresholds that differ from production's. */
+  /** Overrides of the default limits and intervals, for tests and simulations. */
   readonly tuning?: Partial<ReplicaTuning>;
 }
 

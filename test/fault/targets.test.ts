@@ -48,7 +48,7 @@ describe("executables", () => {
     const library = await findLiburing("x64");
     const sums: string[] = [];
     for (const place of ["one", "other"]) {
-      // The file name affects the content, but the directory does not.
+      // The bytes of a compiled executable depend on its file name, but not on its directory.
       const outfile = join(path, place, "ayder");
       await compile({ entry, target: "linux-x64", library, outfile });
       sums.push(

@@ -412,7 +412,11 @@ export class FileReceiver {
   #fail(receiving: Receiving, message: string): void {
     const { from, index } = receiving;
     receiving.incoming?.discard();
-    this.#options.logger.warn("files_failed", { node: from, index, message });
+    this.#options.logger.warn("files_failed", {
+      node: from,
+      index,
+      message: `Cannot receive a snapshot from the leader: ${message}`,
+    });
     this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false });
     this.#receiving = undefined;
   }

@@ -100,7 +100,7 @@ export class Members {
       if (!changed.ok) return false;
       // Also done in `met`, which is not called when this node learns the incarnation from a connection of its own.
       this.#consensus.forget(nodeId);
-      this.#consensus.logger.warn("member_returned_empty", { node: nodeId });
+      if (isKnown) this.#consensus.logger.warn("member_returned_empty", { node: nodeId });
       const met = withMember({ ...membership, ...changed.value }, nodeId, {
         incarnation: hello.incarnation,
         isReturning: member.isReturning || (isKnown && isVoter),

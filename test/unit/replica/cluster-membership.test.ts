@@ -48,6 +48,7 @@ test("an added node receives entries but does not vote; a promoted node votes", 
   cluster.settle();
 
   expect(spare.texts(topic)).toHaveLength(5);
+  expect(cluster.leader().hasSaid("member_returned_empty")).toBe(false);
   expect(spare.replica.membership).toMatchObject({
     voters: ["n1", "n2", "n3"],
     learners: ["n4"],

@@ -350,7 +350,8 @@ export class ClusterTransport implements Transport {
 
   #wake(isLater = this.#depth > 0): void {
     if (!isLater) {
-      if (!this.#isClosed) this.onWake();
+      // Wake the replica when the socket's handler has returned, and before the event loop handles another socket.
+      if (!this.#isClosed) queueMicrotask(this.onWake);
       return;
     }
     if (this.#isWakeOwed) return;
@@ -363,7 +364,8 @@ export class ClusterTransport implements Transport {
 
   readonly #flush = (): void => {
     this.#isFlushOwed = false;
-    this.#event(() => {
+    // A failed flush must not start a turn from this microtask: other microtasks may still use the buffers of reads.
+    this.#inside(() => {
       for (const peer of this.#peers.values()) peer.outgoing?.flush();
     });
   };

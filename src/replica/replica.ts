@@ -198,7 +198,8 @@ export class Replica {
     };
     log.reader.buffers.onRetire = () => consensus.wantTurn();
     this.disk.onWake = () => consensus.wantTurn();
-    consensus.transport.onWake = () => consensus.wantTurn();
+    // Messages from peers are handled at once: a read on a follower must not overtake a commit that has arrived.
+    consensus.transport.onWake = () => this.turn();
     consensus.transport.introduce(this.self, () => log.syncedIndex);
     if (this.isListOther) {
       const members = this.membership.members.map((member) => member.nodeId).join(",");

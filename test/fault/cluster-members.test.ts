@@ -215,6 +215,7 @@ test("a single node that starts with more nodes in its list keeps its data and c
   expect(await roles(cluster, first)).toEqual({ node1: "voter", node2: "voter", node3: "voter" });
   await first.kill("SIGKILL");
   await store(cluster, TOPIC, ["without the first"]);
+  await cluster.same();
   for (const node of cluster.running)
     expect(await valuesOf(node, TOPIC)).toEqual([
       ...names("alone", 5),

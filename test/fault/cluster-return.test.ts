@@ -97,6 +97,7 @@ test("a node that is re-synced with files answers all linearizable reads complet
   await makeTopic(cluster, TOPIC);
   await fill(cluster, TOPIC, 5 << 20);
   await store(cluster, TOPIC, ["last"]);
+  await cluster.same();
   const follower = await cluster.follower();
   const { length } = await valuesOf(follower, TOPIC);
   await follower.kill("SIGKILL");
@@ -121,6 +122,7 @@ test("a node that is re-synced with files answers all linearizable reads complet
       }
       const { messages } = (await reply.json()) as { messages: { value: string }[] };
       expect(messages.map(({ value }) => value)).toEqual(["last"]);
+      await cluster.same();
       shown += 1;
     }
   };

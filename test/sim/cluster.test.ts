@@ -12,15 +12,15 @@ const SEEDS_PER_TEST = 40;
  */
 const SEARCH_FROM: Record<ClusterBug, number> = {
   vote_not_synced: 52,
-  candidate_log_not_compared: 5,
-  old_term_committed_by_counting: 114,
+  candidate_log_not_compared: 20,
+  old_term_committed_by_counting: 128,
   commit_before_own_sync: 4,
   two_writes_in_flight: 133,
   truncation_in_place: 17,
-  configuration_not_persisted: 418,
+  configuration_not_persisted: 430,
   wiped_voter_votes: 35,
   refusal_from_pending_state: 4,
-  stale_term_append_accepted: 92,
+  stale_term_append_accepted: 176,
   ack_with_corrupt_entry: 1,
   learner_counted_as_voter: 3,
   read_without_barrier: 2,
@@ -29,7 +29,7 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   old_copy_unnoticed: 104,
   lease_not_logged: 2,
   late_worker_counts: 11,
-  dead_letter_copied_again: 4,
+  dead_letter_copied_again: 7,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;

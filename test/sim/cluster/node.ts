@@ -269,7 +269,7 @@ export class ClusterNode {
         this.#world.trace.about(this, "replaced");
         this.#forget();
       },
-      onLive: (live) => this.#isLive(live),
+      onLive: (live) => this.#isLive(live, transport),
     });
     this.#node = node;
     node.open();
@@ -293,8 +293,10 @@ export class ClusterNode {
     this.wasReady = false;
   }
 
-  #isLive({ replica, broker }: LiveNode): void {
+  #isLive({ replica, broker }: LiveNode, transport: Transport): void {
     this.generation += 1;
+    // As with the real transport, the turn runs right after the network event.
+    transport.onWake = () => this.#wake();
     plantClusterBug(this.#world.bug, this, replica);
     this.replica = replica;
     this.broker = broker;

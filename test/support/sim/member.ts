@@ -222,6 +222,10 @@ export class SimMember {
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onLive: () => {
+        // As with the real transport, the turn runs right after the network event.
+        transport.onWake = () => {
+          this.#isTurnWanted = true;
+        };
         this.#isTurnWanted = true;
         this.#tickMs = this.#cluster.nowMs;
         this.#formMs = NEVER;

@@ -86,7 +86,9 @@ export class ManifestOwner {
    * Notes damage of the log, and stops the node. The next start is refused with a message that names `ayder inspect`.
    */
   condemn(message: string): undefined {
-    const bytes = encodeChecked({ ...this.#current, damage: message });
+    // Other writes of the manifest may complete before the node stops: they must contain the note, too.
+    this.note({ damage: message });
+    const bytes = encodeChecked(this.#current);
     this.#jobs.run({ kind: "replace_file", name: MANIFEST_FILE, bytes }, () => {
       throw new FatalError("log_corrupt", message);
     });

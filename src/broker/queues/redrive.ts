@@ -24,7 +24,7 @@ export interface RedriveRequest {
   readonly mayWrite: (topic: string) => boolean;
 }
 
-/** The result of a redrive: how many records were sent back to their topics, and how many were skipped. */
+/** How many records of a dead-letter topic were sent back to their original topics, and how many were skipped. */
 export interface Redriven {
   readonly redriven: number;
   /** Number of records that were skipped because they are not dead letters. */

@@ -222,7 +222,7 @@ async function lease(
     return fail(tooManyReaders());
   const request = { topic, group, limit, leaseMs, isWaiting: waitMs > 0 };
   const settlements = (body.ack ?? []).map((name) => ({ kind: "ack" as const, lease: name }));
-  // The settlements and the new lease are submitted in the same event-loop turn, so they share a log entry.
+  // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
   const settling =
     settlements.length > 0 ? broker.queues.settle({ topic, group, settlements }) : undefined;
   const { leased, leave } = broker.queues.lease(request);

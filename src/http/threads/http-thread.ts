@@ -109,7 +109,7 @@ export class HttpThread {
   }
 
   /**
-   * Starts to listen. A running server, which has the old certificate, asks its clients to reconnect.
+   * Starts this thread's HTTP server. After a certificate renewal, the previous server asks its clients to reconnect.
    * @throws FatalError when it cannot listen.
    */
   listen(place: Place): Listening {

@@ -145,9 +145,8 @@ class Repair {
   }
 
   /**
-   * Reads the base snapshot. If it is damaged, the changes since the compaction point are still in the log, or all changes if the
-   * log was never compacted: the segments after that point are read again. Of older changes, the intact blocks of the base are
-   * used.
+   * Loads the state snapshot. If the snapshot is damaged, the repair replays all entries that the log still contains.
+   * Changes that compaction has removed from the log come from the intact blocks of the snapshot.
    */
   #foldBase(name: string): void {
     if (this.#isWhole(name)) {

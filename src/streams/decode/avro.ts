@@ -25,7 +25,7 @@ export interface AvroSpec {
   /** The writer's schema. Undefined: the reader's schema. */
   readonly writerText: string | undefined;
   readonly encoding: AvroEncoding;
-  /** For `confluent`: the writers' schemas by schema registry id. */
+  /** The writer schemas by schema registry id, for records in Confluent's wire format. */
   readonly schemas: ReadonlyMap<number, string>;
   readonly applyDefaults: boolean;
   readonly inflate: Inflate;

@@ -112,7 +112,8 @@ export async function* readFrom(
   for (let next = offset; ; ) {
     const query = `offset=${next}&limit=${PAGE_RECORDS}&max_bytes=${PAGE_BYTES}&encoding=b64`;
     const reply = await call(url, `/broker/consume/${topic}/reader/${partition}?${query}`);
-    expect(reply.status).toBe(200);
+    if (reply.status !== 200)
+      throw new Error(`${url} answers a read with ${reply.status}: ${await reply.text()}`);
     const page = (await reply.json()) as {
       readonly messages: readonly { readonly offset: number; readonly value_b64: string }[];
       readonly next_offset: number;

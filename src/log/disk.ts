@@ -90,7 +90,7 @@ export interface DiskCompletion {
   readonly token: number;
   /** Why the operation failed; undefined if it is durable. After an error, any part of the bytes may have been written. */
   readonly error: FileError | undefined;
-  /** The result of a job. */
+  /** The value that a background file job returned; absent for an append. */
   readonly result?: JobResult;
 }
 

@@ -38,7 +38,7 @@ export interface ArchiveSource {
   readonly lastIndex: number;
 }
 
-/** Finds the live chunks of one source. */
+/** A job that finds the record batches to keep in a segment or archive that is being compacted. */
 export interface PlanArchiveJob {
   readonly kind: "plan_archive";
   readonly source: ArchiveSource;
@@ -46,7 +46,7 @@ export interface PlanArchiveJob {
   readonly floors: Float64Array;
 }
 
-/** The live chunks of one source, sorted by partition and offset: `CHUNK_FIELDS` numbers each. */
+/** The record batches to keep from one compacted file, sorted by partition and offset: `CHUNK_FIELDS` numbers each. */
 export interface ArchivePlan {
   readonly chunks: Float64Array;
 }
@@ -73,7 +73,7 @@ export interface DeriveArchiveJob {
   readonly validBytes: number;
 }
 
-/** A job. Plain data, which is sent to another thread by structured clone. */
+/** A background file job. Plain data, which is sent to another thread by structured clone. */
 export type DiskJob =
   /**
    * Creates a segment of zeros with its header, synced, under its final name. `part` limits the job to some of the zeros, so
@@ -101,7 +101,7 @@ export type DiskJob =
       readonly name: string;
       readonly position: number;
       readonly bytes: Uint8Array;
-      /** Whether to create the file, for its first part. */
+      /** Whether the job creates the file before writing, because this is the file's first write. */
       readonly isNew: boolean;
     }
   | { readonly kind: "sync_file"; readonly name: string }
@@ -121,7 +121,7 @@ export type DiskJob =
   | WriteArchiveJob
   | DeriveArchiveJob;
 
-/** The result of a job. */
+/** The values that a background file job can return. */
 export interface JobResult {
   readonly freeBytes?: number;
   /** Result of `free_bytes`: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */

@@ -42,7 +42,7 @@ export interface LiveSegment {
   readonly entryPoints: EntryPoint[];
 }
 
-/** Position of the entry `index`. */
+/** The byte position of a log entry in its segment, with the entry's index. */
 export interface EntryPoint {
   readonly index: number;
   readonly position: number;
@@ -51,7 +51,7 @@ export interface EntryPoint {
 /** Distance in bytes between the entries whose positions a segment keeps in memory. */
 const ENTRY_POINT_SPACING_BYTES = 128 * 1024;
 
-/** Notes an entry at `position`. Entries must come in log order. */
+/** Updates a segment's in-memory metadata for the log entry at `position`. Entries must come in log order. */
 export function noteEntry(segment: LiveSegment, entry: EntryHeader, position: number): void {
   const { terms, entryPoints } = segment;
   if (terms.at(-1)?.[1] !== entry.term) terms.push([entry.index, entry.term]);

@@ -44,7 +44,7 @@ import { LOG_TUNING } from "./tuning.ts";
 import type { LogEvent } from "./upkeep/disk-jobs.ts";
 import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
 
-/** Consecutive entries in a slab, with room for their write frame before them. */
+/** One disk write: consecutive log entries in a write buffer, with room for the frame header before them. */
 export interface SealedWrite {
   readonly slab: Slab;
   /** Position in the buffer `slab` at which the write's frame header begins. */
@@ -74,7 +74,7 @@ export class SegmentLog {
   readonly tail: TailBuffer;
   readonly reader: SegmentReader;
   readonly entries: EntryReader;
-  /** Counters as plain numbers, which the metrics read. */
+  /** Counters of the log's disk activity, which the metrics read. */
   readonly probe = {
     /** Number of writes submitted to the disk, each with one fsync. */
     writes: 0,
@@ -272,7 +272,7 @@ export class SegmentLog {
     active.position += bytes;
     active.chain = write.chain;
     this.#inFlight = write;
-    // Even if these entries are dropped, the kernel reads this memory until the completion.
+    // Pin the buffer: the kernel reads it until the write completes, even if its entries are truncated meanwhile.
     slab.pins += 1;
     this.#framedIndex = this.#syncedIndex;
     this.#framedCommitIndex = Math.min(commitIndex, write.chain.index);

@@ -20,7 +20,7 @@ export class SegmentSet {
   compacted: ChainEnd = CHAIN_START;
   /** Changes whenever records move to another file. */
   generation = 0;
-  /** Sums over all segments except the newest, which still grows. Undefined after the list has changed. */
+  /** Cached size and archive count of all segments but the newest, which still grows. Undefined after the list changes. */
   #sums: { readonly bytes: number; readonly archives: number } | undefined;
 
   /** Bytes of all segments except the newest, and how many of them are archives. Cached, because it is read often. */

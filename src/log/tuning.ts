@@ -52,7 +52,7 @@ export interface LogTuning {
   readonly entryPlacesMax: number;
 }
 
-/** The values that production uses. */
+/** The log's limits in production. */
 export const LOG_TUNING: LogTuning = Object.freeze({
   mergeBytesMin: 1 << 20,
   mergeDeltasMax: 64,
@@ -70,7 +70,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   readPieceBytes: 256 << 10,
   chunkBlockBytes: 64 << 10,
   readBuffersKept: 16,
-  // A chunk has at most 16 MiB, which are 256 blocks. Their description takes 6 KiB of memory.
+  // A record batch has at most 16 MiB, or 256 blocks. Caching their positions takes 6 KiB of memory.
   dividedChunksMax: 1000,
   idleFilesMax: 64,
   walkedStretchBytesMin: 4096,

@@ -23,7 +23,7 @@ export interface OpenPart {
 
 /** Identifies a backup. */
 export interface BackupMark {
-  /** The time whose state the backup contains. */
+  /** The point in time that the backup represents. */
   readonly createdMs: number;
   /** The checksum in the backup's end mark, which covers the whole stream. */
   readonly checksum: number;
@@ -41,7 +41,7 @@ export interface EarlierBackup extends BackupMark {
 export interface BackupHead {
   readonly format: number;
   /**
-   * The time whose state the backup contains: when the backup began, or, for a stopped node, when its last entry was
+   * The point in time that the backup represents: when the backup began, or, for a stopped node, when its last entry was
    * written.
    */
   readonly createdMs: number;
@@ -88,7 +88,7 @@ export const partsOf = ({
 
 /** A file that is stored in this backup, not in an earlier one. */
 export interface OwnPart extends OfferedFile {
-  /** Position of this part among all parts of the backup. */
+  /** Position of this file in the backup's full list of files. */
   readonly part: number;
 }
 
@@ -196,7 +196,7 @@ export class BackupParser {
   readonly #name: string;
   #buffer = new Uint8Array(FRAME_BYTES + BACKUP_PIECE_BYTES);
   #filled = 0;
-  /** Number of bytes that the parser needs for its current step. */
+  /** Number of bytes that the backup parser needs before it can decode the next element of the stream. */
   #need = HEAD_BYTES;
   #step: (bytes: Uint8Array, view: DataView) => void = (bytes, view) => this.#prefix(bytes, view);
   #checksum = 0;
@@ -217,7 +217,7 @@ export class BackupParser {
     this.#name = name;
   }
 
-  /** Whether the end mark was read. */
+  /** Whether the parser has read the trailer that ends the backup. */
   get isComplete(): boolean {
     return this.#isComplete;
   }

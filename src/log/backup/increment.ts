@@ -15,8 +15,8 @@ export interface HeldFiles {
 }
 
 /**
- * Identifies the complete files of one data directory, in the order of the offer. The sequence number is not enough: after a
- * crash it may be given to a second file, whose end is different.
+ * Returns a label that identifies each immutable file of a data directory. The file's sequence number is not enough: after a
+ * crash, a file with different contents may get the same number.
  */
 const labelsOf = ({ segments, archives, base }: OfferedFiles): readonly string[] => [
   ...segments.map(({ sequence, validBytes, lastChecksum }) =>

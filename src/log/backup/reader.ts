@@ -29,10 +29,10 @@ export type FindBackup = (mark: BackupMark) => StoredBackup;
 
 /** Receives the files of a backup, including those that are stored in earlier backups. */
 export interface PartsVisitor {
-  /** Receives the head of the backup, before anything else. */
+  /** Receives the header of the backup, before anything else. */
   head(head: BackupHead): void;
   /**
-   * The pieces of one part come in order.
+   * Receives the next piece of a file in the backup. The pieces of each file arrive in order.
    * @param place Position of the bytes in `backup`.
    */
   piece(

@@ -34,7 +34,7 @@ const STATE_CHECKSUM_AT = 92;
 /** Options for a restored directory. */
 export interface RestoreOptions {
   readonly nodeId: string;
-  /** 32 random hexadecimal digits. */
+  /** Generates a random id of 32 hexadecimal digits. */
   readonly randomId: () => string;
 }
 
@@ -50,7 +50,7 @@ export class Restore implements BackupVisitor {
   /** Whether a file was damaged on the node. Its index and state delta are in the backup, so its intact records can be read. */
   isDamaged = false;
   #nextSequence = 1;
-  /** Whether the complete files have been written and are in the manifest. */
+  /** Whether the backup's immutable files are restored and listed in the manifest. */
   #isInstalled = false;
   readonly #openSequences: number[] = [];
   readonly #jobs: {

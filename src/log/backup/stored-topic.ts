@@ -37,7 +37,7 @@ interface GroupPlace extends StoredPosition {
   readonly index: number;
 }
 
-/** Reads one topic. */
+/** Reads one topic's records and committed offsets from the files of a backup. */
 export class StoredTopic {
   readonly #salvage: Salvage;
   readonly #topics = new Map<number, TopicFacts>();

@@ -35,7 +35,7 @@ const HEADER_BYTES = 56;
 export const KEPT_OVERHEAD_BYTES = ENTRY_HEADER_BYTES + CHUNK_COMMAND_BYTES + 7;
 
 /**
- * The header page, before the chunks.
+ * Encodes the header page at the start of an archive file.
  *
  *  0 magic u64 | 8 version u32 | 12 zero u32 | 16 sequence u64 | 24 file bytes u64 | 32 cluster id 16 | 48 zero u32
  * 52 checksum u32 of the 52 bytes before
@@ -101,7 +101,7 @@ export function scanArchive(
   }
 }
 
-/** Whether a header is valid and matches, except for the sequence number and the checksum. */
+/** Whether an archive header is valid and equals the expected one, apart from its sequence number and checksum. */
 function isSameHeader(found: Uint8Array, wanted: Uint8Array): boolean {
   const view = viewOf(found);
   if (view.getUint32(52, true) !== crc32(found.subarray(0, 52))) return false;
@@ -110,7 +110,7 @@ function isSameHeader(found: Uint8Array, wanted: Uint8Array): boolean {
   return isSame(0, 16) && isSame(24, 52) && isSame(HEADER_BYTES, SEGMENT_DATA_START);
 }
 
-/** Whether the entry at `at` consists of one valid chunk. If so, `commands` is at its command. */
+/** Whether the archive entry at `at` holds exactly one valid record batch. If so, `commands` points to the batch's command. */
 function isKeptChunk(
   bytes: Uint8Array,
   view: DataView,
@@ -131,7 +131,7 @@ function isKeptChunk(
 export class SourceWalk {
   bytes: Uint8Array;
   view: DataView;
-  /** Where the requested bytes begin in `bytes`. */
+  /** Position in the buffer `bytes` of the file range that was requested last. */
   at = 0;
   readonly #files: ReadableFiles;
   readonly name: string;

@@ -52,7 +52,7 @@ export interface BaseFile {
 /** The list of all files that belong to the log. No other file is used. */
 export interface Manifest {
   readonly format: number;
-  /** Sequence numbers from this one on have never been used. */
+  /** The lowest file sequence number that has never been used. */
   readonly nextSequence: number;
   /** The sealed segments, in log order. */
   readonly segments: readonly SealedSegment[];

@@ -19,7 +19,7 @@ export const STATE_FILE = "state";
 export interface Meta {
   readonly format: number;
   readonly nodeId: string;
-  /** 32 hexadecimal digits; empty until the node belongs to a cluster. */
+  /** Id of the node's cluster, 32 hexadecimal digits; empty until the node belongs to a cluster. */
   readonly clusterId: string;
   /** Id of this copy of the data, 32 hex digits. Chosen anew for an empty directory, and when acknowledged data is lost. */
   readonly incarnation: string;

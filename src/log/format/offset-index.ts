@@ -46,7 +46,7 @@ export interface PartitionRange {
   readonly lastTimestampMs: number;
 }
 
-/** Where a search begins: an entry that contains `baseOffset`, which is at or before the wanted offset. */
+/** A point of the sparse index: the log entry that contains `baseOffset`. Scans for this or later offsets start there. */
 export interface IndexPoint {
   readonly baseOffset: number;
   /** Position of the entry in its segment. */
@@ -184,7 +184,7 @@ export class GrowingIndex implements SegmentIndex {
     );
     range.points.push({ baseOffset: from, position, timestampMs, bytesBefore: range.bytes });
     range.nextOffset = to;
-    // A range without chunks would count as dead, and would be reclaimed before its offsets are below the start offset.
+    // Count one batch for the lost offsets. Otherwise compaction would treat them as dead before retention deletes them.
     range.chunks += 1;
   }
 

@@ -37,7 +37,7 @@ export type EntryVisitor = (
   position: number,
 ) => void;
 
-/** The result of a scan. */
+/** The result of verifying a segment: how far it is valid, and what is wrong after that. */
 export interface ScanResult {
   /** Position at which the valid part of the segment ends. */
   readonly position: number;
@@ -103,7 +103,7 @@ export function scanSegment(
     readonly from: number;
     readonly end: number;
     readonly chain: ChainEnd;
-    /** Does not verify the checksums of records. */
+    /** If true, the segment scan skips the checksums of records. */
     readonly skipsRecords?: boolean;
   },
   visit: EntryVisitor,
@@ -240,7 +240,7 @@ export function verifySegment(
   const name = fileName(job.sequence, "log");
   const head = new Uint8Array(SEGMENT_DATA_START);
   const header = decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
-  // The entries can be read without the header, but the next start needs it.
+  // Report a damaged segment header too: the entries are readable without it, but the next startup needs it.
   if (typeof header === "string") throw damaged(`Cannot read ${name}: ${header}`);
   const scan = { salt: job.salt, from: SEGMENT_DATA_START, end: job.validBytes, chain: job.chain };
   const result = scanSegment(files, name, scan, visit);

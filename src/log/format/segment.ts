@@ -135,7 +135,7 @@ export function readFrame(
   return into.syncedIndex >= 0 && into.firstIndex > 0;
 }
 
-/** An empty frame to read into. */
+/** Returns a zeroed write frame (the header of one disk write) for the decoder to fill. */
 export const newFrame = (): WriteFrame => ({
   position: 0,
   entryBytes: 0,
@@ -169,7 +169,7 @@ export interface EntryHeader {
   commandCount: number;
 }
 
-/** An empty header to read into. */
+/** Returns a zeroed log entry header for the decoder to fill. */
 export const newEntryHeader = (): EntryHeader => ({
   bytes: 0,
   checksum: 0,

@@ -9,7 +9,7 @@ import { SEGMENT_DATA_START } from "../format/segment.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
 import type { FileSetHost } from "./incoming-files.ts";
 
-/** Called when a step is complete, or with the error that prevents it. */
+/** Completion callback for one step of an archive repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
 
 /** Records of one partition that are to be fetched: `[offset, endOffset)`. */

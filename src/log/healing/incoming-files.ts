@@ -26,7 +26,7 @@ export interface FileSetHost {
   noteIncoming(sequences: readonly number[], then: () => void): void;
 }
 
-/** A set of files that is being received. */
+/** The log files that are being received from a peer's snapshot or from a backup. */
 export class IncomingFiles {
   readonly offer: OfferedFiles;
   readonly files: readonly OfferedFile[];

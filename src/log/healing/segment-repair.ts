@@ -14,7 +14,7 @@ import {
 import { freshSegment, type LiveSegment } from "../live-segment.ts";
 import type { FileSetHost } from "./incoming-files.ts";
 
-/** Called when a step is complete, or with the error that prevents it. */
+/** Completion callback for one step of a segment repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
 
 /** The repair of one segment. Its steps must run one after the other. */

@@ -31,7 +31,7 @@ import { type TopicReport, TopicTally } from "./topics.ts";
 /** What was found in one segment. */
 export interface SegmentReport {
   readonly name: string;
-  /** `sealed`, `open`, `prepared`, `half-prepared`, `replaced` or `unreadable`. */
+  /** State of the segment: `sealed`, `open`, `prepared`, `half-prepared`, `replaced` or `unreadable`. */
   readonly state: string;
   readonly firstIndex: number;
   readonly lastIndex: number;

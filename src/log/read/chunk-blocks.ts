@@ -113,7 +113,7 @@ export class KnownBlocks {
     this.#known.set(`${sequence} ${position} ${key}`, blocks);
   }
 
-  /** Forgets all blocks, because entries were dropped from the log or records were moved. */
+  /** Clears the cached block positions of large record batches, after a log truncation or compaction. */
   clear(): void {
     this.#known.clear();
   }

@@ -24,7 +24,7 @@ import type { TailBuffer } from "./tail-buffer.ts";
 /** Consecutive entries, in one or more parts of memory. */
 export interface EntrySpan {
   readonly firstIndex: number;
-  /** Index of the last entry; lower than `firstIndex` if the span is empty. */
+  /** Index of the last log entry read; lower than `firstIndex` if none was read. */
   lastIndex: number;
   bytes: number;
   readonly slices: { readonly bytes: Uint8Array; readonly start: number; end: number }[];
@@ -56,7 +56,7 @@ export class EntryReader {
   readonly #pieces: Uint8Array[] = [];
   /** Changes whenever the cached file positions of entries become invalid. */
   #generation = 0;
-  /** Positions by index: where earlier reads ended, so that the next read continues there. */
+  /** Cached file positions by log index: where earlier reads ended, so that the next read needs no search. */
   readonly #places = new Map<number, Place>();
   /** Called when damage is found, before the read rejects. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
@@ -102,7 +102,7 @@ export class EntryReader {
     return position >= segment.position || this.#tail.find(segment.sequence, position);
   }
 
-  /** Makes the buffer of a span available for reuse. */
+  /** Returns the buffer of a finished read of log entries to the pool. */
   release(span: EntrySpan): void {
     const { piece } = span;
     if (
@@ -113,7 +113,7 @@ export class EntryReader {
     span.piece = undefined;
   }
 
-  /** Forgets all remembered positions, because entries were dropped or moved. */
+  /** Clears the cached file positions of log entries, because entries were truncated or moved. */
   forget(): void {
     this.#places.clear();
     this.#generation += 1;
@@ -135,7 +135,7 @@ export class EntryReader {
     this.#places.set(span.lastIndex + 1, place);
   }
 
-  /** Adds entries from memory to the span, and moves `place` past them. */
+  /** Adds log entries from the in-memory tail of the log to the result `span`, and advances `place` past them. */
   #walkMemory(span: EntrySpan, place: Place, lastIndex: number, bytesMax: number): void {
     while (span.lastIndex < lastIndex && span.bytes < bytesMax) {
       // Segments without entries are skipped.
@@ -182,7 +182,7 @@ export class EntryReader {
             ? (this.#pieces.pop() ?? this.#disk.allocate(this.#tuning.entryPieceBytes))
             : this.#disk.allocate(length);
       const count = await this.#readPiece(segment, position, span.piece, length);
-      // Entries were dropped or moved during the read: return the empty span.
+      // Log entries were truncated or moved during the disk read: return no entries.
       if (this.#generation !== generation) return span;
       const bytes = span.piece.subarray(0, count);
       const end = this.#take(span, bytes, viewOf(bytes), 0, count, lastIndex, bytesMax);

@@ -7,17 +7,17 @@ import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { ChunkVisitor, SegmentReader } from "./segment-reader.ts";
 
-/** A partition whose oldest records may have to be deleted. The walk advances `offset`. */
+/** The search for one partition's new start offset under its retention limits. The result is in `offset`. */
 export interface FloorSearch {
-  /** `partitionKey` of the partition. */
+  /** Topic id and partition number, combined by `partitionKey`. */
   readonly key: number;
   /** The offset after the newest committed record. */
   readonly endOffset: number;
-  /** Records with this time or an older one are deleted. -1: none because of their age. */
+  /** Retention deletes records with this timestamp or an older one; -1: no age limit. */
   readonly olderThanMs: number;
   /**
-   * Records are deleted while the stored bytes below the start offset are fewer than this. The newest chunk is kept. 0: none
-   * because of their size.
+   * Retention deletes records until the partition's total of deleted bytes reaches this value, but keeps the newest record
+   * batch. 0: no size limit.
    */
   readonly dropToBytes: number;
   /** The new start offset found so far; initially the partition's current start offset. */
@@ -33,9 +33,9 @@ export interface FloorSearch {
 /** How far the search for one partition's new start offset has got in one segment. */
 interface Place {
   readonly search: FloorSearch;
-  /** Where the partition's next chunk may be. */
+  /** Position in the segment from which to scan for the partition's next record batch. */
   position: number;
-  /** Chunks from this offset on are counted. Before them the segment has `bytesBefore` bytes of the partition. */
+  /** The offset from which the scan adds up record sizes. The segment has `bytesBefore` bytes of the partition before it. */
   from: number;
   bytesBefore: number;
   /** Whether the index was already used to advance the start offset. */
@@ -56,17 +56,17 @@ export class FloorWalk {
     this.#segments = segments;
   }
 
-  /** Whether all searches are finished. */
+  /** Whether the search for the new start offset has finished in every partition. */
   get isDone(): boolean {
     return this.#places.size === 0 && this.#waiting.size === 0;
   }
 
-  /** Begins a search: advances it as far as the indexes allow, and leaves the rest to the walk. */
+  /** Starts the search for a partition's new start offset, using only the indexes. `step` reads the log for the rest. */
   add(search: FloorSearch): void {
     this.#add(search, undefined);
   }
 
-  /** @param left The segment that the walk has just finished. A search that would need it again ends. */
+  /** @param left The segment that was just scanned. A partition's search ends if it would need that segment again. */
   #add(search: FloorSearch, left: LiveSegment | undefined): void {
     for (;;) {
       const { key, offset } = search;
@@ -151,7 +151,7 @@ export class FloorWalk {
     return undefined;
   }
 
-  /** The segment to read now. */
+  /** Returns the segment that the search for new start offsets must read next. */
   #enter(): LiveSegment | undefined {
     if (this.#segment !== undefined && this.#places.size > 0) {
       if (this.#segments.has(this.#segment)) return this.#segment;
@@ -174,7 +174,7 @@ export class FloorWalk {
     for (const { search } of open.values()) this.#add(search, segment);
   }
 
-  /** Ends the searches that need the current segment, because it could not be read. */
+  /** Skips an unreadable segment: ends the start offset search of every partition that needs the segment. */
   skipSegment(): void {
     this.#places.clear();
   }
@@ -196,7 +196,7 @@ export class FloorWalk {
     return this.#places.size > 0;
   };
 
-  /** Handles the next chunk of a partition. */
+  /** Advances a partition's new start offset past its next record batch, unless retention keeps the batch. */
   #take(
     place: Place,
     baseOffset: number,
@@ -212,7 +212,7 @@ export class FloorWalk {
       const isNewest = next >= search.endOffset;
       const isOld = timestampMs <= search.olderThanMs;
       const isKept = !isOld && (isNewest || search.bytesBelow >= search.dropToBytes);
-      // A gap means that the start offset has risen in the meantime. Chunks after the end are not committed.
+      // Also stop at an offset gap (the start offset has risen meanwhile) and at uncommitted records past `endOffset`.
       if (isKept || baseOffset > search.offset || next > search.endOffset) {
         if (isKept) search.oldestMs = timestampMs;
         search.isNewest = isKept && isNewest;

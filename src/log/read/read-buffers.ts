@@ -15,12 +15,12 @@ export class ReadBuffers {
   #free: Uint8Array[] = [];
   /** Whether a read has needed a buffer since the last `shrink`. */
   #isUsed = false;
-  /** Called when buffers wait for `recycle`. */
+  /** Called when a read has finished with its buffers, so that the owner schedules a call of `recycle`. */
   onRetire: () => void = () => undefined;
 
   constructor(disk: Disk, { readPieceBytes, chunkBlockBytes, readBuffersKept }: LogTuning) {
     this.#disk = disk;
-    // A read of blocks begins and ends with a whole block, so it may be larger than what was asked for.
+    // Reads of large record batches are rounded to whole blocks at both ends, so leave space for two more blocks.
     this.#bytes = readPieceBytes + 2 * chunkBlockBytes;
     this.#keptMax = readBuffersKept;
   }
@@ -34,7 +34,7 @@ export class ReadBuffers {
     return buffer;
   }
 
-  /** Makes a buffer available at once. Nothing may refer to it. */
+  /** Returns a read buffer to the pool for immediate reuse. Nothing may still refer to the buffer. */
   giveBack(buffer: Uint8Array): void {
     if (buffer.length === this.#allocated && this.#free.length < this.#keptMax)
       this.#free.push(buffer);

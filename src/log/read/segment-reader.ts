@@ -92,7 +92,7 @@ export class SegmentReader {
     this.#tail = tail;
   }
 
-  /** Forgets all remembered positions, because entries were dropped or records moved. Reads in progress search again. */
+  /** Clears the cached read positions after a log truncation or compaction. Reads in progress look up their position again. */
   forget(): void {
     this.#ends.clear();
     this.#blocks.clear();
@@ -144,7 +144,7 @@ export class SegmentReader {
   ): { readonly segment: LiveSegment; readonly position: number } | undefined {
     const end = this.#ends.get(key);
     if (end !== undefined && offset === end.offset) {
-      // The index may know a later position, past many records of other partitions.
+      // Use the offset index if it points past the end of the last read: that skips records of other partitions.
       const point = end.segment.index.find(key, offset);
       return point !== undefined && point.position > end.position
         ? { segment: end.segment, position: point.position }
@@ -167,7 +167,7 @@ export class SegmentReader {
     return walk.slices;
   }
 
-  /** Continues a read in memory. True: the read is complete. */
+  /** Continues a partition read from the in-memory tail of the log. Returns whether the read is complete. */
   #walkMemory(walk: Walk): boolean {
     for (;;) {
       if (this.#isDone(walk)) return true;
@@ -223,13 +223,13 @@ export class SegmentReader {
     held: OpenFile[],
   ): Promise<readonly StoredSlice[]> {
     let wanted = this.tuning.readPieceBytes;
-    /** A read of this many bytes failed at the current position. */
+    /** Size of the last failed disk read at the current position; infinite if none has failed. */
     let unreadable = Number.POSITIVE_INFINITY;
     let open: { readonly segment: LiveSegment; readonly file: OpenFile } | undefined;
     let generation = this.#generation;
     for (;;) {
       if (generation !== this.#generation) {
-        // Positions have changed: the segment may have been repaired or reclaimed. Search again.
+        // The segment may have been repaired or compacted meanwhile: look up the offset's file position again.
         const start = this.#startOf(walk.key, walk.offset);
         if (start === undefined) break;
         walk.segment = start.segment;
@@ -345,7 +345,7 @@ export class SegmentReader {
     return at;
   }
 
-  /** The remembered blocks of the chunk at the read's position, if the entry contains nothing else. */
+  /** The cached block positions of the large record batch being read, if its log entry holds only that batch. */
   #knownBlocks(walk: Walk): ChunkBlocks | undefined {
     const { mayCutChunks, segment, position, key, offset } = walk;
     const blocks = mayCutChunks ? this.#blocks.find(segment.sequence, position, key) : undefined;
@@ -457,7 +457,7 @@ export class SegmentReader {
         raftIndex,
         term,
       });
-      // The read may end in another segment than the one of its last slice.
+      // Remember the segment of the last records returned: the read may end in a later segment.
       walk.lastSegment = walk.segment;
       walk.lastPosition = position;
       walk.lastOffset = baseOffset;
@@ -512,7 +512,7 @@ export class SegmentReader {
         const stretch = { segment, bytes, view, start: 0, end: count, stop: count, from: position };
         const walked = this.#visitBytes(stretch, visit, true);
         this.walkedBytes += walked;
-        // The visitor keeps no reference to the buffer.
+        // The read buffer can be reused at once, because the `visit` callback keeps no reference to it.
         this.buffers.giveBack(piece);
         if (walked > 0) return position + walked;
         // The buffer does not contain a whole entry: read again, with the size that the entry's header states.

@@ -20,9 +20,9 @@ interface Extent {
 export interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Position in the slab at which the next write may begin. */
+  /** Position in the write buffer at which the next write may begin. */
   used: number;
-  /** Number of writes in this slab that are being built, are in flight, or are not applied yet. */
+  /** Number of writes in this buffer that are being built, are in flight, or are not applied yet. */
   pins: number;
   /** The first turn of the replica's loop in which this buffer may be reused: until then, read results refer to it. */
   freeFromTurn: number;
@@ -49,17 +49,17 @@ export class TailBuffer {
     this.#bytesMax = bytesMax;
   }
 
-  /** Bytes of memory that all slabs take. */
+  /** Bytes of memory that all write buffers (slabs) take. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Counts a turn of the replica, so that slabs which earlier reads have found can be reused. */
+  /** Counts an iteration of the replica's loop, so that write buffers held for earlier reads can be reused. */
   turnBegins(): void {
     this.#turn += 1;
   }
 
-  /** The slab that is being filled, if it has room for `bytes` more; otherwise an empty one. */
+  /** Returns the current write buffer if it has room for `bytes` more; otherwise an empty buffer. */
   slabFor(bytes: number): Slab {
     const newest = this.#slabs.at(-1);
     if (newest !== undefined && newest.bytes.length - newest.used >= bytes) return newest;
@@ -79,7 +79,7 @@ export class TailBuffer {
     return slab;
   }
 
-  /** Frees the oldest unused slabs while there are too many bytes. Returns one of them, emptied, if it is large enough. */
+  /** Frees the oldest unused write buffers while over the memory limit. Returns one for reuse if it is large enough. */
   #evict(wanted: number): Slab | undefined {
     while (this.#bytes + wanted > this.#bytesMax) {
       const oldest = this.#slabs.findIndex(
@@ -123,7 +123,7 @@ export class TailBuffer {
         const extent = slab.extents[j] as Extent;
         const at = extent.start + position - extent.position;
         if (extent.sequence === sequence && at >= extent.start && at < extent.end) {
-          // Keep the slab for two turns: a read during a tick gets its result only after the turn that ends the tick.
+          // Keep the buffer for two iterations of the replica's loop: a read in a timer tick gets its result after the first.
           slab.freeFromTurn = this.#turn + 2;
           this.foundSlab = slab;
           this.foundAt = at;

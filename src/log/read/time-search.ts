@@ -7,13 +7,13 @@ import type { SegmentReader } from "./segment-reader.ts";
 
 /** The readable records of a partition. */
 export interface SearchedRange {
-  /** `partitionKey` of the partition. */
+  /** Topic id and partition number, combined by `partitionKey`. */
   readonly key: number;
   readonly startOffset: number;
   readonly endOffset: number;
 }
 
-/** One search in any number of partitions. Call `step` until `isDone`. */
+/** A lookup of offsets by timestamp in any number of partitions. Call `step` until `isDone`. */
 export class TimeSearch {
   readonly #walk: FloorWalk;
   readonly #searches: readonly FloorSearch[];
@@ -47,7 +47,7 @@ export class TimeSearch {
   }
 
   /**
-   * The offsets of the records, in the order of the partitions; the end of a partition without such a record. If a part of the
+   * The offset found for each partition, or its end offset if all its records are older than the timestamp. If a part of the
    * log cannot be read, an offset can be too low.
    */
   get offsets(): readonly number[] {

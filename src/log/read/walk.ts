@@ -18,7 +18,7 @@ export interface PassedRecords {
   take(partition: number, slice: RecordSlice): void;
 }
 
-/** Passes a chunk of another partition on, if it is wanted. @param checksum Undefined when the chunk needs no check. */
+/** Offers another partition's record batch to the receiver `passed`. @param checksum Undefined: skip verification. */
 export function passOn(
   passed: PassedRecords | undefined,
   partition: number,
@@ -40,7 +40,7 @@ export interface ReadRange {
   readonly endOffset: number;
   readonly maxRecords: number;
   readonly maxBytes: number;
-  /** Whether a slice may be a part of a chunk. Readers of records set this, so that they get no more than they asked for. */
+  /** Whether the read may return part of a record batch. Set for consumers, so that they get no more than they asked for. */
   readonly mayCutChunks?: boolean;
   readonly passed?: PassedRecords | undefined;
 }
@@ -63,7 +63,7 @@ export interface Walk {
   offset: number;
   records: number;
   bytes: number;
-  /** The entry of the last slice. The next read continues there if this one ended inside the entry. */
+  /** Location of the log entry with the last records read. The next read continues there if this one ended inside it. */
   lastSegment: LiveSegment;
   lastPosition: number;
   lastOffset: number;
@@ -77,11 +77,11 @@ export interface Walk {
 /** The position where a read of a partition ended. */
 export interface ReadEnd {
   readonly segment: LiveSegment;
-  /** The segment, offset and position of the last slice. */
+  /** The segment, first offset and file position of the last record batch that the read returned. */
   readonly lastSegment: LiveSegment;
   readonly lastOffset: number;
   readonly lastPosition: number;
-  /** The next offset, and the position where to continue for it. */
+  /** The partition's next offset to read, and the file position from which to look for it. */
   readonly offset: number;
   readonly position: number;
 }

@@ -26,7 +26,7 @@ import type {
 } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 
-/** Describes a live segment or archive for a job. */
+/** Describes a segment or archive as plain data, for a compaction job on the worker thread. */
 export const sourceOf = (segment: LiveSegment, clusterId: string): ArchiveSource => ({
   kind: segment.kind,
   sequence: segment.sequence,
@@ -102,7 +102,7 @@ function visitSource(files: Files, source: ArchiveSource, visit: EntryVisitor): 
   }
   const name = fileName(source.sequence, "log");
   const { salt, validBytes: end, chain, lastIndex } = source;
-  // Live records are verified when they are moved. Dead ones do not matter.
+  // Skip record checksums here: live records are verified when they are copied, and deleted ones do not matter.
   const scan = { salt, from: SEGMENT_DATA_START, end, chain, skipsRecords: true };
   const result = scanSegment(files, name, scan, visit);
   if (result.fault === undefined && result.chain.index === lastIndex) return;

@@ -63,17 +63,17 @@ export class LiveShares {
   #pending: LiveSegment[] = [];
   #ranges: Iterator<PartitionRange> | undefined;
   #sum = newSum();
-  /** Identifies the segments and start offsets of the current pass. */
+  /** Version stamp of the segments and start offsets for which live sizes are being computed. */
   #seen = "";
   readonly #rangesPerStepMax: number;
 
-  /** @param rangesPerStepMax Number of partition ranges that one step checks. */
+  /** @param rangesPerStepMax Number of (segment, partition) pairs whose live size one step computes. */
   constructor(rangesPerStepMax: number) {
     this.#rangesPerStepMax = rangesPerStepMax;
   }
 
   /**
-   * Checks some more ranges. True: all shares are known, as of the beginning of this pass.
+   * Continues computing the live size of each segment. True: all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.
    */
   step(segments: readonly LiveSegment[], seen: string, floors: Floors): boolean {

@@ -58,7 +58,7 @@ interface Run {
 
 /** Reclaims the space of one log. */
 export class Reclaimer {
-  /** Counters since the start, and the last known amounts of live and dead bytes. */
+  /** Compaction metrics: counters since startup, and the last known amounts of live and dead bytes. */
   readonly probe = { runs: 0, files: 0, bytes: 0, liveBytes: 0, deadBytes: 0 };
   /** Whether more segments could be reclaimed after the state deltas are merged into a new base snapshot. */
   wantsBase = false;
@@ -74,7 +74,7 @@ export class Reclaimer {
   #waitingBytes = 0;
   #lastMs: number | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
-  /** The state of the log for which the last check found nothing to do. */
+  /** Version stamp of the log when the last check found no space to reclaim. */
   #settled = "";
 
   constructor(options: ReclaimOptions) {
@@ -99,7 +99,7 @@ export class Reclaimer {
     this.#view = view;
     const { segmentBytes, tuning } = this.#options;
     const { reclaimHasteMax, reclaimPieceBytes } = tuning;
-    // The speed grows with the amount of space that waits to be reclaimed.
+    // The compaction rate grows with the amount of space that waits to be reclaimed.
     const haste = view.isShort ? reclaimHasteMax : 1 + (2 * this.#waitingBytes) / segmentBytes;
     const rate = tuning.reclaimBytesPerSecond * Math.min(reclaimHasteMax, haste);
     const earned = (rate * Math.max(0, view.nowMs - (this.#lastMs ?? view.nowMs))) / 1000;
@@ -332,7 +332,7 @@ export class Reclaimer {
     });
   }
 
-  /** Ends a run whose archive is complete. If one of its sources was replaced or is being repaired, the archive is discarded. */
+  /** Ends a compaction run. Discards the new archive if one of the source files was replaced or is being repaired. */
   #finish(run: Run, archive: LiveSegment | undefined): void {
     const { segments } = this.#options;
     if (!run.olds.every((old) => segments.has(old) && !old.isRepairing)) {
@@ -403,7 +403,7 @@ export class Reclaimer {
   }
 }
 
-/** Bytes that the chunks of these plans take in an archive. */
+/** Bytes that the record batches selected by compaction will take in the new archive. */
 function planBytes(plans: readonly ArchivePlan[]): number {
   let bytes = 0;
   for (const { chunks } of plans)
@@ -420,8 +420,8 @@ function pieceBytes(chunks: Float64Array): number {
 }
 
 /**
- * The chunks of all plans, sorted by partition and offset, in pieces. Sources are in log order, and so are the offsets of a
- * partition.
+ * Yields the record batches that compaction keeps, sorted by partition and offset, in groups of about `pieceBytes`. The
+ * source files are in log order, so each partition's offsets already ascend.
  */
 function* piecesOf(plans: readonly ArchivePlan[], pieceBytes: number): Iterator<Float64Array> {
   const stride = CHUNK_FIELDS + 1;

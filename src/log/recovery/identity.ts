@@ -28,7 +28,7 @@ import { replaceFile } from "../run-job.ts";
 /** What is needed to create a node's data directory. */
 interface IdentityOptions {
   readonly nodeId: string;
-  /** 32 random hexadecimal digits. */
+  /** Generates a random id of 32 hexadecimal digits. */
   readonly randomId: () => string;
   /**
    * Whether an empty directory becomes a single-node cluster. Otherwise the node waits until it is told which cluster it
@@ -115,7 +115,7 @@ function createIdentity(files: Files, options: IdentityOptions): Identity {
   return { meta, hardState, stateCounter: 1 };
 }
 
-/** Turns a directory with a complete log into that of a node. `meta.json` is written last. */
+/** Writes a node's identity and Raft state into a directory that holds a complete log. `meta.json` is written last. */
 export function writeIdentity(
   files: Files,
   node: Omit<Meta, "format"> & { readonly hardState: HardState },

@@ -58,7 +58,7 @@ import {
 } from "./files.ts";
 import { type Identity, removeLeftovers } from "./identity.ts";
 
-/** What recovery needs to know. */
+/** The settings and callbacks for recovering the log at startup. */
 export interface RecoveryOptions {
   readonly identity: Identity;
   /** Size of the segment that is created if the log has none to continue with. The start waits until it is filled with zeros. */
@@ -97,7 +97,7 @@ export interface RecoveredLog {
   readonly nextSequence: number;
   readonly topicIdMax: number;
   readonly replayedEntries: number;
-  /** The last entry that is part of the state, by `fold` or `replay`. */
+  /** The last log entry that the recovered state includes, whether loaded from saved state or replayed. */
   readonly appliedChain: ChainEnd;
   /** The entries after `appliedChain`: durable on this node, but not known to be committed. */
   readonly unapplied: readonly Uint8Array[];
@@ -111,7 +111,7 @@ export const recover = (files: Files, options: RecoveryOptions): RecoveredLog =>
 
 /** The segments that the manifest does not list, as a scan of their entries found them. */
 interface Tail {
-  /** Segments with entries, and the active one. */
+  /** The unsealed segments that contain entries, and the active segment. */
   readonly live: LiveSegment[];
   /** Segments after the first invalid write. Recovery accepts none of their entries. */
   readonly behindFault: SegmentHeader[];
@@ -124,7 +124,7 @@ interface Tail {
   syncedIndex: number;
 }
 
-/** One recovery. The methods run once each, in the order of `run`. */
+/** Recovers the log at startup. The methods run once each, in the order of `run`. */
 class Recovery {
   readonly #files: Files;
   readonly #options: RecoveryOptions;
@@ -444,7 +444,7 @@ class Recovery {
     removeLeftovers(this.#files, this.#manifest);
     const isChanged =
       this.#unneeded.length > 0 || fault !== undefined || missing.length > 0 || this.#isBaseLost;
-    // Some of these files are removed now. If the start is interrupted, the next one must not report them as missing.
+    // Unlist the unsealed segments before some are removed: after a crash, recovery must not report them as missing.
     if (isChanged) this.#saveManifest({ open: [] });
   }
 

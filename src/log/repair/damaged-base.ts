@@ -51,7 +51,7 @@ export class SalvagedBase {
       isPastTopics ||= item.kind > COMMAND.topicDeleted && item.kind !== COMMAND.featureLevel;
       notes.take(item);
       if (item.kind === COMMAND.remembered) item.remembered(outcome);
-      // Later idempotency keys are in the log. The end offsets of partitions are added later, by `complete`.
+      // Omit idempotency keys newer than the snapshot, which the log has, and partition end offsets, which `complete` adds.
       const isLeftOut =
         item.kind === COMMAND.progressed ||
         (item.kind === COMMAND.remembered && outcome.timestampMs > end.timestampMs);
@@ -71,7 +71,7 @@ export class SalvagedBase {
       for (const { key, firstOffset, nextOffset, bytes: held } of index.ranges()) {
         const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
         const partition = key % PARTITIONS_PER_TOPIC_MAX;
-        // The topic may have been deleted long ago, but that is not known. The operator can delete it again.
+        // If the snapshot lost topics, recreate this one. It may have been deleted on purpose: the operator can delete it again.
         const created = this.#hasAllTopics
           ? undefined
           : notes.outline.topicOf({ topicId, partition });
@@ -140,7 +140,7 @@ function* wholeItems(
     }
     isBehindDamage = false;
     position = end;
-    // Copied, because the caller may read the same file before it requests the next item.
+    // Copy the block, because the caller may read the same file before it requests the next item.
     const block = window.bytes.slice(start, start + length);
     item.reset(block, viewOf(block), 0, length);
     while (item.next()) yield item;

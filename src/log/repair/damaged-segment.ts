@@ -63,7 +63,7 @@ export function visitWhole(
     syncedIndex = Math.max(syncedIndex, result.syncedIndex);
     const { position, fault } = result;
     if (fault === undefined) return { position, chain, syncedIndex };
-    // Perhaps only the frame is damaged. Then the entry after it continues the chain of checksums.
+    // If only the write's frame header is damaged, the entry after the header still continues the checksum chain.
     const followed = visitFollowing(files, name, position + FRAME_BYTES, chain, visit);
     if (followed !== undefined) {
       damaged(position, position + FRAME_BYTES, fault);

@@ -71,7 +71,7 @@ class Repair {
   readonly #manifest: Manifest;
   readonly #isMetaLost: boolean;
   readonly #isManifestLost: boolean;
-  /** For segments up to this index, no state delta is needed. */
+  /** Last log index that the base snapshot includes. Segments up to this index need no file of state changes (delta). */
   #baseIndex: number;
   #isBaseLost = false;
   /** The intact part of a damaged base snapshot. Needed if the log no longer contains everything that the base did. */
@@ -270,7 +270,7 @@ class Repair {
         continue;
       }
       if (found === undefined) {
-        // With a valid header, this is a first write that was interrupted. A start cuts it off, so it is not a problem.
+        // If the segment header is valid, the segment's first write was torn. Recovery truncates that, so report no problem.
         if (header === undefined) this.#notes.problems.push(`${name}: nothing in it can be read`);
         this.#hopeless.push(name);
         tornBytes += writtenTo;

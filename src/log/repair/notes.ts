@@ -37,7 +37,7 @@ export class RepairNotes {
   lostBytes = 0;
   /** The highest index that any file states to be durable. */
   syncedIndex = 0;
-  /** Receives replacements for lost commands without which later ones cannot be applied. */
+  /** The file of state changes (delta) that gets replacements for lost commands, such as a topic's creation. */
   mending: DeltaBuilder | undefined;
   readonly #lost: LostRecords[] = [];
   /**
@@ -86,7 +86,7 @@ export class RepairNotes {
     this.#lost.push({ topic, partition, firstOffset, nextOffset: to });
   }
 
-  /** Bytes of unknown contents that may have contained further records of a partition. */
+  /** Number of unreadable log bytes after a partition's last known command. They may have held more of its records. */
   unknownBytesOf(key: number): number {
     return this.lostBytes - (this.#lostBefore.get(key) ?? 0);
   }

@@ -43,7 +43,7 @@ export function readPart(
   segment: {
     readonly sequence: number;
     readonly salt: number;
-    /** The valid length from the manifest, or else the size of the file. */
+    /** Length of the segment to read: its valid length from the manifest, or else the size of the file. */
     readonly end: number;
     readonly chain: ChainEnd;
   },

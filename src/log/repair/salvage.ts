@@ -78,7 +78,7 @@ export interface SalvageOptions {
 
 /** Reads the intact records of one directory. */
 export class Salvage {
-  /** Number of places in files that contain neither an entry nor unused space. */
+  /** Number of damaged file regions: those that contain neither a valid log entry nor unused space. */
   damagedPlaces = 0;
   /** The records that `records` did not find, once it has finished. */
   readonly missing: MissingRecords[] = [];

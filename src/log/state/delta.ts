@@ -88,7 +88,7 @@ export class DeltaBuilder {
 
 const isKey = (kind: number): boolean => kind === COMMAND.kvPut || kind === COMMAND.kvDeleted;
 
-/** The identity of an item as a text. Two items have the same text exactly when `compareItems` returns 0. */
+/** A map key for the object (topic, group, ...) that a command changes. Keys are equal exactly when `compareItems` is 0. */
 function keyText(item: CommandCursor): string {
   switch (item.kind) {
     case COMMAND.topicCreated:

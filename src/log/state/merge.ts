@@ -54,7 +54,7 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
   while (open.length > 0) {
     let least = open[0] as StateFileReader;
     for (const source of open) if (compareItems(source.item, least.item) < 0) least = source;
-    // Sources are ordered from oldest to newest, and so are the equal items.
+    // The input files are ordered from oldest to newest, so the versions of one object are in that order too.
     const equal = open.filter((source) => compareItems(source.item, least.item) === 0);
     const newest = equal
       .map((source) => source.item)
@@ -80,7 +80,7 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
   }
 }
 
-/** Whether an item is needed in a base snapshot, which has no older file before it. */
+/** Whether a saved command must be kept in a full snapshot, which has no older state to override. */
 function isKept(
   item: CommandCursor,
   liveTopics: ReadonlySet<number>,
@@ -153,7 +153,7 @@ function walkWindow(sources: readonly StateFileReader[]): {
 } {
   const outcome = newRemembered();
   let settings: Extract<ControlCommand, { kind: "settings" }> | undefined;
-  // Times of the keys, oldest first; the first `left` keys were dropped. A million keys take 8 MB.
+  // Timestamps of the idempotency keys, oldest first; the first `left` keys were dropped. A million keys take 8 MB.
   const times: number[] = [];
   let left = 0;
   for (const source of sources) {

@@ -88,13 +88,13 @@ export class StateFileWriter {
     this.#block.raw(bytes.subarray(start, end));
   }
 
-  /** Ends the section of sorted items and begins the window of idempotency keys. */
+  /** Ends the state file's sorted section, and begins its section of idempotency keys. */
   beginWindow(): void {
     this.#flush();
     this.#keyedEnd = this.#position;
   }
 
-  /** Writes the rest and the header, and syncs. Returns the size of the file. */
+  /** Writes the last block and the header of the state file, and syncs it. Returns the size of the file. */
   finish(header: StateFileHeader): number {
     this.#flush();
     this.#files.write(
@@ -178,7 +178,7 @@ export class StateFileReader {
     return true;
   }
 
-  /** Continues with the window of idempotency keys, even if not all sorted items were read. */
+  /** Skips to the state file's section of idempotency keys, even if the sorted section was not read to its end. */
   beginWindow(): void {
     this.#position = this.#keyedEnd;
     this.#limit = this.#end;
@@ -266,21 +266,21 @@ export function compareItems(left: CommandCursor, right: CommandCursor): number 
  * of a group, unless the group was deleted in between.
  */
 export function replaces(later: CommandCursor, earlier: CommandCursor): boolean {
-  // All these kinds have their offset at the same position.
+  // `committedOffset` also reads a start offset: both kinds of command store their offset at the same position.
   if (later.kind === COMMAND.floorRaised) return later.committedOffset > earlier.committedOffset;
   if (later.kind !== COMMAND.groupCommitted || earlier.kind === COMMAND.groupDeleted) return true;
-  // An equal offset replaces the earlier one too: it shows that the group existed later.
+  // A commit of the same offset also replaces the earlier commit: it shows that the group was still in use.
   return later.committedOffset >= earlier.committedOffset;
 }
 
 /**
- * Whether a command belongs to the window, which is stored in log order and not sorted. Settings are part of it, because
- * they determine how long the idempotency keys after them are kept.
+ * Whether a command belongs to a state file's idempotency key section, which is stored in log order and not sorted. Settings
+ * are part of it, because they determine how long the idempotency keys after them are kept.
  */
 export const isWindowItem = (kind: number): boolean =>
   kind === COMMAND.remembered || kind === COMMAND.settings;
 
-/** Copies an item out of its block. */
+/** Copies one command out of the state file block that was read. */
 export function copyItem(item: CommandCursor): Uint8Array {
   assert(item.bodyEnd - item.start >= COMMAND_HEADER_BYTES, "An item must have a header");
   return item.bytes.slice(item.start, item.bodyEnd);

@@ -5,7 +5,7 @@ import type { Disk, DiskCompletion, FileError } from "../disk.ts";
 import type { HardState } from "../format/metadata.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 
-/** Events that `replica/` handles. */
+/** Events that the log reports to the replica when a disk operation completes. */
 export type LogEvent =
   | { readonly kind: "synced"; readonly index: number }
   | { readonly kind: "state_saved"; readonly state: HardState };
@@ -16,7 +16,7 @@ type Done = (error: FileError | undefined, result: JobResult | undefined) => Log
 export class DiskJobs {
   readonly #disk: Disk;
   readonly #jobs = new Map<number, Done>();
-  /** Token 0 is used for appends. */
+  /** The id (token) of the next disk job. Ids start at 1, because log appends use 0. */
   #nextToken = 1;
 
   constructor(disk: Disk) {

@@ -47,7 +47,7 @@ export class Upkeep {
   /** Called after files were reclaimed: old entries are gone, or records have moved. */
   onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
   readonly reclaimer: Reclaimer;
-  /** Number of merges since the start. */
+  /** Number of times since startup that state deltas were merged into a new base snapshot. */
   merges = 0;
   /** Jobs that are in progress. */
   readonly jobs: DiskJobs;
@@ -203,7 +203,7 @@ export class Upkeep {
     this.reclaimer.step({ nowMs, floors, freeBytes, isShort });
   }
 
-  /** The interface for code that builds a new set of files beside this log. */
+  /** The operations that a re-sync, repair or compaction needs to create new files next to those of this log. */
   get host(): FileSetHost {
     const { jobs, manifest } = this;
     return {
@@ -276,7 +276,7 @@ export class Upkeep {
    * applied and synced.
    */
   maintain(appliedIndex: number, syncedIndex: number): void {
-    // Without room for one segment, none of these jobs could finish. `askRoom` finds out when there is room again.
+    // Background jobs need free disk space for at least one segment. `askRoom` detects when there is enough again.
     if (this.space.freeBytes < this.#limits.segmentBytes) return;
     this.manifest.retry();
     this.#prepareSpare();
@@ -460,7 +460,7 @@ export class Upkeep {
     this.jobs.run(
       { kind: "replace_file", name: META_FILE, bytes: encodeChecked(meta) },
       (error) => {
-        // On a full disk the old file stays. The next start writes the new one.
+        // On a full disk the old `meta.json` stays. The node writes the new one at its next start.
         if (error === undefined || error.kind === "no_space") return undefined;
         return this.#jobFailed(error);
       },

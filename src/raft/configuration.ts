@@ -10,7 +10,7 @@ export interface Configuration {
   readonly learners: readonly string[];
 }
 
-/** One change to the members. `update` changes nothing here: it is for what the caller keeps elsewhere, such as an address. */
+/** One membership change. Raft ignores the kind `update`, which changes only a member's metadata, such as its address. */
 export interface ConfigurationChange {
   readonly kind: "addVoter" | "addLearner" | "remove" | "update";
   readonly nodeId: string;
@@ -45,7 +45,7 @@ function applyChanges(
   const voters = new Set(current.voters);
   const learners = new Set(current.learners);
   for (const { kind, nodeId } of changes) {
-    // An empty id stands for a change that was withdrawn.
+    // An empty node id marks a membership change that was cancelled.
     if (nodeId === "" || kind === "update") continue;
     if (kind === "addLearner" && learners.has(nodeId)) continue;
     voters.delete(nodeId);

@@ -32,7 +32,7 @@ function tickLeader(state: RaftState, owed: Owed): void {
       becomeFollower(state, owed, state.term, undefined);
       return;
     }
-    // The target of the transfer has not taken over in time: give the transfer up.
+    // The leadership transfer has timed out: abort it.
     state.transferee = undefined;
   }
   if (state.heartbeatElapsedTicks < state.options.heartbeatTicks) return;

@@ -1,6 +1,6 @@
 // Appends that were sent to one follower and are not answered yet: a window that is limited by messages and by bytes.
 
-/** A queue of (last index, bytes) per message, oldest first. */
+/** The unacknowledged appends to one follower, oldest first: the last log index and the size of each. */
 export class Inflights {
   readonly #bytesMax: number;
   readonly #messagesMax: number;
@@ -9,7 +9,7 @@ export class Inflights {
   #head = 0;
   #bytes = 0;
 
-  /** @param messagesMax At least 1. The message that exceeds `bytesMax` is still taken. */
+  /** @param messagesMax Limit of unacknowledged appends, at least 1. The last append may overshoot `bytesMax`. */
   constructor(bytesMax: number, messagesMax: number) {
     this.#bytesMax = bytesMax;
     this.#messagesMax = messagesMax;
@@ -27,14 +27,14 @@ export class Inflights {
     return this.messages >= this.#messagesMax || this.#bytes >= this.#bytesMax;
   }
 
-  /** Notes a message whose last entry is `lastIndex`. */
+  /** Records a sent append whose last entry is `lastIndex`. */
   add(lastIndex: number, bytes: number): void {
     this.#indexes.push(lastIndex);
     this.#sizes.push(bytes);
     this.#bytes += bytes;
   }
 
-  /** Removes the messages that end at or below `index`. */
+  /** Removes the appends that the follower has acknowledged: those that end at or below `index`. */
   freeUpTo(index: number): void {
     while (this.messages > 0 && (this.#indexes[this.#head] as number) <= index) {
       this.#bytes -= this.#sizes[this.#head] as number;
@@ -49,7 +49,7 @@ export class Inflights {
     }
   }
 
-  /** Removes all messages. */
+  /** Forgets all unacknowledged appends. */
   clear(): void {
     if (this.#indexes.length > 0) {
       this.#indexes = [];

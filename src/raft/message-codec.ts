@@ -15,7 +15,7 @@ import { assert } from "../lib/assert.ts";
 import { ByteWriter, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { type RaftMessage, RUNS_MAX, type TermRun } from "./messages.ts";
 
-/** The number of a kind is its position plus 1. No kind is 0, so zeroed bytes are not a valid message. */
+/** A message type is encoded as its position in this list plus 1, so zeroed bytes are never a valid message. */
 const KINDS = [
   "append",
   "appendReply",
@@ -149,7 +149,7 @@ function readMessage(reader: Reader): RaftMessage | undefined {
   }
 }
 
-/** Rejects an append whose runs do not cover its entries, or whose terms decrease: it would break the log of the receiver. */
+/** Decodes an append. Rejects it if its terms decrease or do not cover all entries: it would corrupt the receiver's log. */
 function readAppend(
   reader: Reader,
   envelope: { readonly from: string; readonly to: string; readonly term: number },

@@ -4,7 +4,7 @@
 /** Maximum number of terms that one append spans. A log with more changes of leader is sent in several messages. */
 export const RUNS_MAX = 10_000;
 
-/** Entries from `index` on are of `term`, until the next run begins. */
+/** A run of consecutive log entries with the same term. It starts at `index` and ends where the next run starts. */
 export interface TermRun {
   readonly index: number;
   readonly term: number;

@@ -97,7 +97,7 @@ export class Progress {
     return true;
   }
 
-  /** Removes the appends that end at or below `matchIndex` from the window. */
+  /** Removes the appends that end at or below `matchIndex` from the window of unacknowledged appends. */
   freeInflights(): void {
     this.#inflights.freeUpTo(this.matchIndex);
   }

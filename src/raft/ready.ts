@@ -40,7 +40,7 @@ export interface RaftReady {
   readonly commitIndex: number;
 }
 
-/** A `RaftReady` that is being put together. */
+/** The output of a Raft step (`RaftReady`) while the step is still adding to it. */
 export interface Owed {
   messages: RaftMessage[];
   hardState?: { readonly term: number; readonly vote: string };

@@ -197,7 +197,7 @@ export function beginTransfer(state: RaftState, owed: Owed, to: string, isAtOnce
   else if (!finishTransfer(state, owed)) state.progress.get(to)?.wantAppend();
 }
 
-/** Tells the target to start an election if it has the whole log, so that it can win. False: it does not have it yet. */
+/** Tells the target of a leadership transfer to start an election. Returns false instead if the target still lacks entries. */
 function finishTransfer(state: RaftState, owed: Owed): boolean {
   const { transferee } = state;
   if (transferee === undefined) return false;

@@ -226,7 +226,7 @@ export class TermRuns {
   readonly #runs: TermRun[];
   #lastIndex: number;
 
-  /** @param runs Ascending. The first begins at the first index whose term is known. Empty for an empty log. */
+  /** @param runs The first index of each term, ascending, from the first entry whose term is known. Empty for an empty log. */
   constructor(runs: readonly TermRun[], lastIndex: number) {
     assert(runs.length > 0 || lastIndex === 0, `A log that ends at ${lastIndex} must have terms`);
     for (const [i, run] of runs.entries()) {
@@ -308,7 +308,7 @@ export class TermRuns {
     return slice;
   }
 
-  /** The highest index, up to `lastIndex`, for which the entries after `prevIndex` make at most `runsMax` runs. */
+  /** The highest index, up to `lastIndex`, for which the entries after `prevIndex` span at most `runsMax` terms. */
   limit(prevIndex: number, lastIndex: number, runsMax: number): number {
     if (this.#runs.length <= runsMax) return lastIndex;
     const behind = this.#runs[this.#find(prevIndex + 1) + runsMax];
@@ -338,7 +338,7 @@ export class TermRuns {
     return { index: 0, term: 0 };
   }
 
-  /** Position of the run that contains `index`, or -1. The last run is checked first, because it is looked up most often. */
+  /** Position in `#runs` of the term that contains `index`, or -1. Checks the newest term first, as the most common case. */
   #find(index: number): number {
     let low = -1;
     let high = this.#runs.length - 1;

@@ -200,7 +200,7 @@ function compacted(state: RaftState, index: number): void {
   state.terms.compact(index);
 }
 
-/** Fences this node or lifts the fence. A leader whose log or vote turns out to be damaged steps down. */
+/** Sets whether this node is barred from elections because its log or vote is damaged. A barred leader steps down. */
 function fence(state: RaftState, owed: Owed, isFenced: boolean): void {
   state.isFenced = isFenced;
   if (isFenced && state.role !== "follower") becomeFollower(state, owed, state.term, undefined);

@@ -1,7 +1,7 @@
 // Limits of the consensus. Production uses `RAFT_TUNING`. The simulators choose small values at random, so that a few
 // entries are enough to reach code that production reaches only under load.
 
-/** Limits of the consensus. */
+/** Flow-control limits of Raft. */
 export interface RaftTuning {
   /** Limits of what is in flight to one follower: bytes of entries, and messages that carry them. */
   readonly inflightBytesMax: number;
@@ -10,7 +10,7 @@ export interface RaftTuning {
   readonly heldMessagesMax: number;
 }
 
-/** The values that production uses. */
+/** The Raft limits in production. */
 export const RAFT_TUNING: RaftTuning = Object.freeze({
   inflightBytesMax: 4 << 20,
   inflightMessagesMax: 256,

@@ -15,7 +15,7 @@ export function peersOf(
     const at = listed.find((known) => known.nodeId === nodeId) ?? parseAddress(nodeId, address);
     if (at !== undefined) peers.push(at);
   }
-  // Nodes that are not members yet may ask which cluster this is.
+  // Also connect to configured nodes that are not members yet: they need to learn the cluster's id and membership.
   for (const other of listed) {
     if (other.nodeId === ownId) continue;
     if (!peers.some(({ nodeId }) => nodeId === other.nodeId)) peers.push(other);

@@ -96,7 +96,7 @@ export interface SealedEntry {
   readonly view: DataView;
   /** Position of the entry's header in `bytes`. */
   readonly at: number;
-  /** The slab that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
+  /** The write buffer that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
   readonly slab: Slab | undefined;
 }
 

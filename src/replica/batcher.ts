@@ -36,7 +36,7 @@ interface SealedEntries {
   add(entry: SealedEntry): void;
 }
 
-/** Records of one partition in the open entry. */
+/** Records of one partition in the log entry being built. */
 interface OpenChunk {
   readonly topicId: number;
   readonly partition: number;
@@ -57,13 +57,13 @@ export class Batcher {
   readonly #consensus: Proposer;
   readonly #now: () => number;
   readonly #sealed: SealedEntries;
-  /** The last entry that was sealed. */
+  /** The last log entry that was sealed: closed, and given its index and term. */
   #chain: ChainEnd;
 
   // The buffer of the write that is being filled.
   #slab: Slab | undefined;
   #writeStart = 0;
-  /** Where the open write must end: limited by its slab and by the largest write. */
+  /** The buffer position that the disk write being built must not pass, given the buffer size and the write size limit. */
   #writeLimit = 0;
   #writeEntries = 0;
   #writeFirstIndex = 0;
@@ -78,7 +78,7 @@ export class Batcher {
   #records = 0;
   #chunks: OpenChunk[] = [];
   readonly #chunkOf = new Map<number, number>();
-  /** `[chunk, start, end, …]`: ranges of data with the chunk that each belongs to, in order of arrival. */
+  /** `[chunk, start, end, …]`: byte ranges of the entry's records in order of arrival, each with its partition's batch. */
   #runs: number[] = [];
   readonly #commands = new ByteWriter(4096);
   #commandCount = 0;
@@ -109,12 +109,12 @@ export class Batcher {
     this.#sealed = options.sealed;
   }
 
-  /** The last entry that was sealed. */
+  /** The last log entry that was sealed: closed, and given its index and term. */
   get chain(): ChainEnd {
     return this.#chain;
   }
 
-  /** Whether an entry is open, to which more can be added. */
+  /** Whether a log entry is being built, so that more requests can be added to it. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -130,7 +130,7 @@ export class Batcher {
     return this.#timestampMs;
   }
 
-  /** Ensures that an entry is open and has space for `bytes` more of data and commands. */
+  /** Ensures that a log entry is being built and has space for `bytes` more of records and commands. */
   open(bytes: number): void {
     if (this.#isOpen && this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES > 0) {
       const data = this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES + bytes;
@@ -225,7 +225,7 @@ export class Batcher {
     let chunk = at < 0 ? undefined : this.#chunks[at];
     if (chunk === undefined || chunk.topicId !== topicId || chunk.partition !== partition) {
       const key = topicId * 0x1_00_00 + partition;
-      // The first chunk enters the map only when there is a second one: most entries have a single chunk.
+      // Fill the partition lookup map only when a second partition appears: most log entries have records of only one.
       const first = this.#chunks[0];
       if (last === 0 && first !== undefined)
         this.#chunkOf.set(first.topicId * 0x1_00_00 + first.partition, 0);
@@ -328,7 +328,7 @@ export class Batcher {
     this.#commandCount = 0;
   }
 
-  /** Discards the open entry, which has no index yet. */
+  /** Discards the log entry being built, which has no index yet. */
   dropOpen(): void {
     if (!this.#isOpen) return;
     this.#forgetOpen();

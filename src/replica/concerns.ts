@@ -7,7 +7,7 @@ import type { Refusal } from "../model/errors.ts";
 import type { Ack, ProduceSink, WriteConcern } from "../model/produce.ts";
 import type { Consensus } from "./consensus.ts";
 
-/** Values of `synced` for `ProduceSink.produced`. */
+/** Whether a write is synced on as many nodes as its write concern requires. See `ProduceSink.produced`. */
 const SYNCED = { no: 0, yes: 1, later: 2 } as const;
 
 /** Writes that need more voters than a majority. They wait until they are applied, then until enough voters have synced them. */
@@ -36,7 +36,7 @@ export class Concerns {
   readonly #leader: ProduceWaiters;
   readonly #majority: ProduceWaiters;
   readonly #all: WideWaiters;
-  /** Requests that need the configured number of voters. */
+  /** Writes that wait for the number of voters that the configured write concern requires. */
   readonly #some: WideWaiters;
   readonly #configured: WriteConcern;
   readonly #unconfirmedMax: number;
@@ -107,8 +107,8 @@ export class Concerns {
   widened(membership: Membership, matchOf: (nodeId: string) => number, sink: ProduceSink): void {
     for (const wide of [this.#all, this.#some]) {
       if (wide.unconfirmed.size === 0) continue;
-      // While a voter is offline, the list must not grow without limit: the oldest writes are answered as committed, but not
-      // synced by enough voters.
+      // While a voter is offline, the list of waiting writes must not grow without limit: the oldest writes are answered as
+      // committed, but not synced by enough voters.
       while (wide.unconfirmed.size > this.#unconfirmedMax)
         wide.unconfirmed.wake(wide.unconfirmed.nextIndex, SYNCED.no, sink);
       wide.unconfirmed.wake(wide.reached(membership.voters, matchOf), SYNCED.yes, sink);

@@ -9,7 +9,7 @@ import type { Joining, ReplicaOptions } from "./options.ts";
 /** Number of election timeouts for which a member of a new cluster waits, so that the founding node is elected first. */
 const TIMEOUTS_FOR_FOUNDER = 10;
 
-/** The elections of one node. */
+/** Decides when this node starts a Raft election. */
 export class Elections {
   readonly #consensus: Consensus;
   readonly #joining: Joining | undefined;
@@ -36,7 +36,7 @@ export class Elections {
     else if (next === "tick") this.#consensus.drive({ kind: "tick", random: this.#random() });
   }
 
-  /** What a tick does on a node whose cluster has had no leader yet. */
+  /** Before a cluster's first leader: decides whether to start an election now, to wait, or to run the normal timeout. */
   #beforeFirst(): "stand" | "hold" | "tick" {
     if (this.#joining === "joined") {
       this.#ticksLeft -= 1;

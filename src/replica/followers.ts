@@ -46,8 +46,8 @@ export class Followers {
       }
       const { prevIndex, lastIndex } = next;
       if (lastIndex === prevIndex) {
-        // An append without entries only tells the commit index. The next write tells it too, and heartbeats do if that takes
-        // long.
+        // An empty append only carries the commit index. Skip it if a write is pending: that write's append carries the
+        // commit index too, and so do heartbeats if the write takes long.
         const isNewsAlone = raft.progress.get(to)?.state === "replicate";
         if (!isNewsAlone || this.#batcher.isEmpty) this.#send(to, prevIndex, undefined);
         return;

@@ -11,7 +11,7 @@ import { type ControlMessage, decodePeer, encodeControl } from "./peer-codec.ts"
 import type { Clock, PeerAddress, PeerHello, Transport } from "./ports.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
-/** A node of the configured list. */
+/** A node in the configured list of cluster members, with its leadership priority. */
 export interface ListedNode extends PeerAddress {
   readonly priority: number;
 }

@@ -7,7 +7,7 @@ import type { Consensus } from "./consensus.ts";
 import type { ControlMessage } from "./peer-codec.ts";
 import type { PeerAddress, PeerHello } from "./ports.ts";
 
-/** The incarnations of all members, as one node knows them. */
+/** Tracks each member's incarnation (the id of its copy of the data), to detect members that have lost data. */
 export class Incarnations {
   /** Another member has reported that this node once acknowledged entries which it no longer has: it needs a new incarnation. */
   isOldCopy = false;
@@ -20,7 +20,7 @@ export class Incarnations {
   #toldMs = 0;
   #toldIndex = 0;
 
-  /** @param addresses Configured nodes. */
+  /** @param addresses The peer addresses from this node's configuration. */
   constructor(consensus: Consensus, addresses: readonly PeerAddress[]) {
     this.#consensus = consensus;
     this.#addresses = addresses;

@@ -15,7 +15,7 @@ import {
 import { CommandCursor } from "../model/command-codec.ts";
 import type { AppendMessage } from "../raft/mod.ts";
 
-/** Verifies the entries of appends and passes on those that are needed. */
+/** Verifies the log entries in a leader's append messages, and passes on those that this node lacks. */
 export class Intake {
   readonly #header: EntryHeader = newEntryHeader();
   readonly #commands = new CommandCursor();

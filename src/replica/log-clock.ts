@@ -54,7 +54,7 @@ export class LogTime {
     return runMs + Math.max(0, suspendedMs - this.#lastSuspendedMs);
   }
 
-  /** The timestamp for an entry that is opened now, in whole milliseconds. */
+  /** The timestamp for a new log entry, in whole milliseconds. */
   now(): number {
     // Each clock is read only once: this function is called for every record and key.
     const monotonicMs = this.#clock.monotonicMs();
@@ -109,7 +109,7 @@ export class LogClock {
     this.#peers = new PeerClocks(clock, tuning.clocksAgreeMs);
   }
 
-  /** The timestamp for an entry that is opened now. */
+  /** The timestamp for a new log entry. */
   readonly now = (): number => this.#time.now();
 
   /** Continues from the timestamp of an entry that another node has stamped. */

@@ -18,7 +18,7 @@ import { isHeard, type Transfers } from "./transfers.ts";
 import type { EntryCallbacks } from "./waiters.ts";
 import type { Writes } from "./writes.ts";
 
-/** Nodes of a cluster, learners included: each node saves the membership in a file of limited size. */
+/** Maximum number of members, learners included: each node saves the membership in a file of limited size. */
 const MEMBERS_MAX = 12;
 const NODE_ID_RULE = /^[A-Za-z0-9._-]{1,120}$/;
 const ADDRESS_RULE = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]{1,255}):\d{1,5}$/;
@@ -41,7 +41,7 @@ export class Members {
   readonly #writes: Writes;
   readonly #transfers: Transfers;
   readonly #callbacks: EntryCallbacks;
-  /** At most one requested change waits, until the leader has finished its own changes. */
+  /** A client's membership change that waits until the leader has finished its automatic changes. At most one waits. */
   #waiting: Asked | undefined;
   #isAskedUnderWay = false;
 
@@ -98,7 +98,7 @@ export class Members {
           ? changeSimply(membership, [{ kind: "addLearner", nodeId }])
           : succeed(membership);
       if (!changed.ok) return false;
-      // Also done in `met`, which is not called when this node learns the incarnation from a connection of its own.
+      // Reset the member's replication progress. `met` does so too, but is not called for connections that this node opened.
       this.#consensus.forget(nodeId);
       if (isKnown) this.#consensus.logger.warn("member_returned_empty", { node: nodeId });
       const met = withMember({ ...membership, ...changed.value }, nodeId, {
@@ -111,7 +111,7 @@ export class Members {
     }
     if (hello.httpUrl !== "" && hello.httpUrl !== member.httpUrl) {
       const moved = withMember(membership, nodeId, { httpUrl: hello.httpUrl });
-      // A URL that is too long to be saved is known only while the node is connected.
+      // If the member's URL does not fit in the `state` file, it is not saved, and is known only while the member is connected.
       if (fitsStateFile(moved)) {
         this.#propose(moved);
         return true;

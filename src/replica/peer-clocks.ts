@@ -9,7 +9,7 @@ export class PeerClocks {
   readonly #agreeMs: number;
   readonly #said = new Map<string, { readonly wallMs: number; readonly atMs: number }>();
 
-  /** @param agreeMs Clocks that differ by less than this agree. */
+  /** @param agreeMs The wall clocks of two nodes count as agreeing if they differ by less than this. */
   constructor(clock: Clock, agreeMs: number) {
     this.#clock = clock;
     this.#agreeMs = agreeMs;

@@ -9,7 +9,7 @@ import { decodeMessage, encodeMessage, type RaftMessage } from "../raft/mod.ts";
 
 const KIND = { raft: 1, control: 2, piece: 3, entries: 4, records: 5 } as const;
 const HEAD_BYTES = 16;
-/** Fields of a piece of a file, after the head: transfer u64, file u32, checksum u32, position u64. */
+/** Size of the fields before a piece of a snapshot file: transfer u64, file u32, checksum u32, position u64. */
 const PIECE_HEAD_BYTES = 24;
 const RECORDS_HEAD_BYTES = 16;
 
@@ -98,7 +98,7 @@ export function encodeControl(message: ControlMessage, wallMs: number): Uint8Arr
   return bytes;
 }
 
-/** Encodes the head of a piece of a file. */
+/** Encodes the message header for a piece of a snapshot file. */
 export function encodePieceHead(
   piece: {
     readonly transfer: number;
@@ -117,10 +117,10 @@ export function encodePieceHead(
   return bytes;
 }
 
-/** Encodes the head of entries that a peer has asked for. */
+/** Encodes the message header for log entries that a peer has requested for a repair. */
 export const encodeEntriesHead = (wallMs: number): Uint8Array => head(KIND.entries, wallMs, 0);
 
-/** Encodes the head of records that a peer has asked for: number of the repair u64, first offset of the partition u64. */
+/** Encodes the message header for records that a peer has requested: repair id u64, start offset of the partition u64. */
 export function encodeRecordsHead(repair: number, floor: number, wallMs: number): Uint8Array {
   const bytes = head(KIND.records, wallMs, RECORDS_HEAD_BYTES);
   putU64(viewOf(bytes), HEAD_BYTES, repair);

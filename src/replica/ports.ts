@@ -16,7 +16,7 @@ export type RequestTurn = () => void;
 /** What a node says about itself when a connection is made. The transport verifies it before it accepts anything else. */
 export interface PeerHello {
   readonly nodeId: string;
-  /** 32 hexadecimal digits; empty for a node that does not belong to a cluster yet. */
+  /** Id of the node's cluster, 32 hexadecimal digits; empty if the node does not belong to a cluster yet. */
   readonly clusterId: string;
   /** Id of the node's copy of the data: 32 hexadecimal digits, new for every empty or repaired data directory. */
   readonly incarnation: string;

@@ -17,7 +17,7 @@ export class PeerPositions {
   /** Incarnations that came back with an old copy of their data, with the index that each had reached. */
   readonly #wentBack = new Map<string, number>();
 
-  /** @param saved Result of `save` for the same members. */
+  /** @param saved The durable log index of each member, as `save` returned it for the same membership. */
   constructor({ members }: Membership, saved: readonly number[]) {
     for (const [i, { nodeId, incarnation }] of members.entries())
       this.#positions.set(nodeId, { incarnation, index: saved[i] ?? 0 });

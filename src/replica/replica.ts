@@ -43,7 +43,7 @@ import { TurnWatch } from "./turn-watch.ts";
 import { EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
 import { Writes } from "./writes.ts";
 
-/** Ids of read barriers begin at the wall clock times this number, so that they are higher after a restart than before it. */
+/** Ids of linearizable reads start at the wall clock times this number, so that they keep rising across restarts. */
 const READS_PER_MS = 1024;
 
 const REPLACED = refuse("not_ready", "The node has just been re-synced from another node");

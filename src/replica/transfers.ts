@@ -13,7 +13,7 @@ export class Transfers {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
   readonly #writes: Writes;
-  /** Clients and steps of a shutdown that wait for the end of the transfer in progress. */
+  /** Callbacks of client requests and of the shutdown that wait for the current leadership transfer to end. */
   readonly #waiting: ((answer: Result<undefined, Refusal>) => void)[] = [];
   #lastMs = Number.NEGATIVE_INFINITY;
   /** When each member last reported a full disk. */
@@ -180,12 +180,12 @@ export class Transfers {
     const ended = new Promise<Result<undefined, Refusal>>((resolve) => {
       this.#waiting.push(resolve);
     });
-    // A transfer to another voter that is already in progress serves the same purpose.
+    // If a leadership transfer is already in progress, wait for it: any voter will do as the next leader.
     if (this.#consensus.raft.transferee === undefined) this.#begin(to);
     return ended.then(({ ok }) => (ok ? undefined : this.handOverNow(triesLeft - 1)));
   }
 
-  /** Answers requests for a transfer, once no transfer is in progress. */
+  /** Answers requests for a leadership transfer, once no transfer is in progress. */
   answer(): void {
     const { raft } = this.#consensus;
     if (this.#waiting.length === 0 || raft.transferee !== undefined) return;

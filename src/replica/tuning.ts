@@ -7,7 +7,7 @@ import type { TopicsTuning } from "../topics/mod.ts";
 
 /** Size and time thresholds of a replica. */
 export interface ReplicaTuning {
-  // -- turns
+  // -- thresholds of the replica's loop and its background work
   /** An iteration of the replica's loop that takes longer than this is logged, at most once per `slowTurnLogMs`. */
   readonly turnBudgetMs: number;
   readonly slowTurnLogMs: number;
@@ -22,7 +22,7 @@ export interface ReplicaTuning {
   /** Milliseconds between the verifications of two segments, at least. */
   readonly scrubIntervalMsMin: number;
 
-  // -- writes
+  // -- thresholds for batching and queueing writes
   /** Bytes of records after which an entry closes. One request may be larger. */
   readonly entryDataBytesMax: number;
   /** Milliseconds that a write waits for requests that are still arriving, at most. */
@@ -36,26 +36,26 @@ export interface ReplicaTuning {
   /** Initial capacity of a ring of waiting requests. A power of two. */
   readonly waitersCapacityMin: number;
 
-  // -- reads
+  // -- limits and timeouts of linearizable reads
   readonly readsMax: number;
-  /** Milliseconds after which a read without a confirmation asks again. */
+  /** Milliseconds after which an unconfirmed linearizable read repeats its ReadIndex request. */
   readonly readAgainMs: number;
   /** Timeout for a quorum to confirm leadership before a request is refused. After it, the client gets a different error. */
   readonly confirmTimeoutMs: number;
   /** Milliseconds after which a starting node asks again how far the leader has committed. */
   readonly readyTimeoutMs: number;
 
-  // -- leadership and members
+  // -- thresholds for clocks, leadership transfers and membership
   /** Milliseconds in which a new leader may move the log's time forward to its clock, if a majority agrees with that clock. */
   readonly clocksWaitMs: number;
-  /** Clocks that differ by less than this agree. */
+  /** The wall clocks of two nodes count as agreeing if they differ by fewer milliseconds than this. */
   readonly clocksAgreeMs: number;
   /** When the log's clock is further than this from the wall clock, it is corrected fast, with a warning every `clockWarnMs`. */
   readonly clockFarMs: number;
   readonly clockWarnMs: number;
-  /** Milliseconds between two offers of leadership by a leader whose disk does not respond or is full. */
+  /** Milliseconds between two leadership transfer attempts by a leader whose disk does not respond or is full. */
   readonly stuckIntervalMs: number;
-  /** Milliseconds between two offers of leadership to a node of higher priority. */
+  /** Milliseconds between two attempts to transfer leadership to a node of higher priority. */
   readonly transferIntervalMs: number;
   /** Milliseconds between two saves of how far the log is durable. Recovery compares that with the files that it finds. */
   readonly positionSaveMs: number;
@@ -71,18 +71,18 @@ export interface ReplicaTuning {
   readonly formingAskMs: number;
   readonly formingSayMs: number;
 
-  // -- followers
+  // -- thresholds for sending entries and snapshots to followers
   /** Size limit of the entries in one append message to a follower. */
   readonly appendBytes: number;
   /** Maximum number of append messages to one follower per iteration of the replica's loop. */
   readonly appendsPerTurnMax: number;
   /** Maximum number of file pieces that a follower requests at a time during a re-sync. */
   readonly piecesUnderWayMax: number;
-  /** Milliseconds after which a piece that has not arrived is requested again. */
+  /** Milliseconds after which a missing piece of a snapshot file is requested again. */
   readonly pieceAgainMs: number;
-  /** Milliseconds after which a follower that asks for nothing gets the same offer of files again. */
+  /** Milliseconds after which the leader repeats a snapshot offer to a follower that requests no files. */
   readonly offerAgainMs: number;
-  /** Files are sent only if they are at most this many times as large as the entries that the follower lacks. */
+  /** A snapshot is sent only if it is at most this many times as large as the entries that the follower lacks. */
   readonly filesPerEntriesMax: number;
   /** Milliseconds between two checks whether a lagging follower should get files instead of entries. */
   readonly filesLookMs: number;
@@ -91,16 +91,16 @@ export interface ReplicaTuning {
   /** Milliseconds after a failed transfer in which entries are sent instead of files, as long as the log has them. */
   readonly filesAgainMs: number;
 
-  // -- repairs
+  // -- thresholds for repairing damaged files from peers
   /** Bytes of entries or records in one answer to a node that repairs a segment. */
   readonly repairAnswerBytes: number;
-  /** Milliseconds after which another peer is asked, when one does not answer. */
+  /** Milliseconds that a repair waits for a peer's reply before it asks another peer. */
   readonly repairAnswerMs: number;
   /** Milliseconds between a failed repair and the next one. */
   readonly repairAgainMs: number;
 }
 
-/** Values for production. */
+/** The replica's thresholds in production. */
 export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   turnBudgetMs: 10,
   slowTurnLogMs: 1000,
@@ -142,7 +142,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   piecesUnderWayMax: 8,
   pieceAgainMs: 2000,
   offerAgainMs: 3000,
-  // Files cost a follower less than entries: it only writes them, and does not apply them.
+  // Snapshot files cost a follower less than log entries: it only writes the files, but must also apply entries.
   filesPerEntriesMax: 2,
   filesLookMs: 500,
   filesGiveUpMs: 30_000,

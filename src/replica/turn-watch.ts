@@ -11,13 +11,13 @@ import type { ReplicaTuning } from "./tuning.ts";
 export class TurnWatch {
   /** Histogram of the duration of the loop's iterations, in microseconds. */
   readonly micros = new Histogram(doublingBounds(64, 16));
-  /** Milliseconds of the longest turn since `takeWorst`. */
+  /** Milliseconds of the longest iteration of the replica's loop since `takeWorst`. */
   #worstMs = 0;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #tuning: ReplicaTuning;
   readonly #trace: LoopTrace;
-  /** Depth of nested turns: a tick ends with a turn of its own. */
+  /** Nesting depth of timed sections: a timer tick ends by running an iteration of the replica's loop. */
   #depth = 0;
   #startMs = 0;
   #partMs = 0;
@@ -33,7 +33,7 @@ export class TurnWatch {
     this.#trace = trace;
   }
 
-  /** Milliseconds of the longest turn since the last call. */
+  /** Milliseconds of the longest iteration of the replica's loop since the last call. */
   takeWorst(): number {
     const worstMs = this.#worstMs;
     this.#worstMs = 0;

@@ -13,7 +13,7 @@ import type { LogClock } from "./log-clock.ts";
 import type { Clock } from "./ports.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
-/** The writes of one node. */
+/** Submits one node's log entries to the disk, and keeps them in memory until they are applied. */
 export class Writes {
   readonly batcher: Batcher;
   readonly unapplied = new UnappliedEntries();
@@ -50,7 +50,7 @@ export class Writes {
     });
   }
 
-  /** Index of the open entry, or of the next one when none is open. */
+  /** Index of the log entry being built, or of the next entry if none is being built. */
   get openIndex(): number {
     return this.#consensus.raft.lastIndex + 1;
   }
@@ -60,7 +60,7 @@ export class Writes {
     return this.batcher.isOpen ? this.openIndex : this.#consensus.raft.lastIndex;
   }
 
-  /** The timestamp of the open entry, or of one that would be opened now. */
+  /** Timestamp of the log entry being built, or the current log time if none is being built. */
   get entryMs(): number {
     return this.batcher.isOpen ? this.batcher.timestampMs : this.#time.now();
   }
@@ -96,7 +96,7 @@ export class Writes {
     return raft.lastIndex;
   }
 
-  /** Asks for a turn that submits the open entry. While a write is in flight, its completion asks for that turn. */
+  /** Schedules the disk write of the log entry being built. If a write is in flight, its completion does that instead. */
   wantSubmit(): void {
     if (this.#consensus.log.isIdle) this.#consensus.wantTurn();
   }
@@ -117,7 +117,7 @@ export class Writes {
     const write = batcher.take();
     if (write === undefined) return;
     if (!log.append(write, raft.commitIndex)) {
-      // No segment has space yet. One is being prepared, and its completion starts a turn.
+      // No segment has space yet. The write is retried when the next segment is preallocated.
       log.maintain(appliedIndex);
       return;
     }
@@ -177,7 +177,7 @@ export class Gathering {
   /** Number of requests in all writes so far, and in the write in flight. */
   #submitted = 0;
   #inFlight = 0;
-  /** Number of requests to wait for: as many as were in progress when the last write ended. */
+  /** Number of requests that the next group commit waits for: as many as were in progress when the last write ended. */
   #expected = 0;
   #untilMs = 0;
   readonly #tuning: ReplicaTuning;
@@ -187,7 +187,7 @@ export class Gathering {
   }
 
   /**
-   * Whether to wait for another pass. The wait ends when the expected requests are here, two passes bring none, or time is up.
+   * Whether to delay a write further: until the expected requests arrive, two event-loop passes bring none, or time is up.
    */
   isOn(added: number, clock: Clock): boolean {
     if (added - this.#submitted >= this.#expected) return false;
@@ -204,7 +204,7 @@ export class Gathering {
     this.#untilMs = 0;
   }
 
-  /** A write with all requests so far was submitted. */
+  /** Records that all requests received so far have been submitted to the disk. */
   submitted(added: number): void {
     this.#inFlight = added - this.#submitted;
     this.#submitted = added;

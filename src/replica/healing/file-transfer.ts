@@ -18,7 +18,7 @@ import type { ReplicaTuning } from "../tuning.ts";
 /** Size of the pieces in which files are transferred. Sender and receiver must use the same value. */
 const PIECE_BYTES = 256 << 10;
 
-/** Dependencies of both sides of a transfer. */
+/** Dependencies of both the sender and the receiver of a snapshot's files. */
 interface TransferOptions {
   readonly tuning: ReplicaTuning;
   readonly disk: Disk;
@@ -39,20 +39,20 @@ export interface PieceHead {
   readonly position: number;
 }
 
-/** Dependencies of the sending side. */
+/** Dependencies of the leader's side of a snapshot transfer. */
 interface SendOptions extends TransferOptions {
   readonly committedIndex: () => number;
 }
 
-/** A transfer to one follower. */
+/** The state of a snapshot transfer to one follower. */
 interface Sending {
   readonly offer: OfferedFiles;
   readonly files: Map<number, DiskFile>;
   /** Time of the follower's last request in this transfer. */
   lastMs: number;
-  /** When the files were last offered to the follower. */
+  /** When the snapshot was last offered to the follower. */
   offeredMs: number;
-  /** Whether the follower may have missed the offer, because its connection has closed since. */
+  /** Whether the follower may have missed the leader's offer of a snapshot, because its connection has closed since. */
   isUnheard: boolean;
   /** Number of file pieces that are being read, or were read and are not sent yet. */
   reads: number;
@@ -66,7 +66,7 @@ export class FileSender {
   readonly #options: SendOptions;
   readonly #sending = new Map<string, Sending>();
   readonly #failedMs = new Map<string, number>();
-  /** When the files were last found to be too large, compared with the entries that a follower lacks. */
+  /** By follower: when a snapshot was last judged too large, compared with the log entries that the follower lacks. */
   readonly #tooMuchMs = new Map<string, number>();
   readonly #pieces: Uint8Array[] = [];
 
@@ -82,7 +82,7 @@ export class FileSender {
     const now = this.#options.nowMs();
     const failedMs = this.#failedMs.get(to) ?? Number.NEGATIVE_INFINITY;
     const { filesAgainMs, offerAgainMs } = this.#options.tuning;
-    // After a failed transfer, the leader sends entries for a while. When the log no longer has them, only files help.
+    // After a failed snapshot transfer, send log entries for a while. Retry sooner if those entries are compacted.
     if (now - failedMs < (Number.isFinite(entryBytes) ? filesAgainMs : offerAgainMs))
       return undefined;
     const isRemembered =
@@ -120,7 +120,7 @@ export class FileSender {
     return offer;
   }
 
-  /** A follower asks for the list of offered files. */
+  /** Handles a follower's request for the list of files in the offered snapshot. */
   list(to: string, index: number): void {
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== index) return;
@@ -128,14 +128,14 @@ export class FileSender {
     this.#options.sendControl(to, { kind: "files", offer: sending.offer });
   }
 
-  /** A follower asks for a piece of a file. */
+  /** Handles a follower's request for a piece of a snapshot file. */
   piece(to: string, transfer: number, file: number, position: number): void {
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== transfer) return;
     sending.lastMs = this.#options.nowMs();
     const offered = filesOf(sending.offer)[file];
     if (offered === undefined || position >= offered.bytes) return;
-    // The follower has asked again while the first answers are in transit.
+    // Ignore excess requests for file pieces: the follower has retried while the first replies are still being sent.
     if (sending.reads >= this.#options.tuning.piecesUnderWayMax) return;
     const open = sending.files.get(file) ?? this.#open(sending.files, sending.offer, file);
     const length = Math.min(PIECE_BYTES, offered.bytes - position);
@@ -155,7 +155,7 @@ export class FileSender {
         sending.unsent.push({ send, done });
         this.#flush(sending);
       },
-      // After a failed read no piece is sent: the follower times out, and then gets a new offer.
+      // After a failed read no piece is sent: the follower times out, and then gets a new snapshot offer.
       (error: unknown) => {
         this.#options.log.readFailed(offered.name, error);
         done();
@@ -185,7 +185,7 @@ export class FileSender {
     sending.files.clear();
   }
 
-  /** A follower has connected. It may not know of an offer that was sent before, unless it asks for its files. */
+  /** Called when a follower connects. Until it requests files, assume that it has missed an earlier snapshot offer. */
   met(to: string): void {
     const sending = this.#sending.get(to);
     if (sending === undefined) return;
@@ -194,8 +194,8 @@ export class FileSender {
   }
 
   /**
-   * Transfers whose follower asks for nothing: it may have missed the offer or have restarted since. The caller must repeat the
-   * offer. A follower that has it already ignores the repetition.
+   * Snapshot transfers without requests: the follower may have missed the offer or have restarted since. The caller must
+   * repeat the offer. A follower that has it already ignores the repetition.
    */
   unanswered(): readonly { readonly to: string; readonly index: number }[] {
     const now = this.#options.nowMs();
@@ -210,7 +210,7 @@ export class FileSender {
     return silent.map(([to, { offer }]) => ({ to, index: offer.index }));
   }
 
-  /** Ends transfers whose followers have asked for nothing for too long. Returns those followers. */
+  /** Ends snapshot transfers whose followers have asked for nothing for too long. Returns those followers. */
   expired(): readonly string[] {
     const before = this.#options.nowMs() - this.#options.tuning.filesGiveUpMs;
     const late = [...this.#sending].filter(([, { lastMs }]) => lastMs < before);
@@ -218,7 +218,7 @@ export class FileSender {
     return late.map(([to]) => to);
   }
 
-  /** Ends a transfer. */
+  /** Ends the snapshot transfer to one follower. */
   end(to: string, hasFailed = false): void {
     if (hasFailed) this.#failedMs.set(to, this.#options.nowMs());
     const sending = this.#sending.get(to);
@@ -229,24 +229,24 @@ export class FileSender {
     this.#close(sending);
   }
 
-  /** Ends all transfers. */
+  /** Ends the snapshot transfers to all followers. */
   close(): void {
     for (const to of [...this.#sending.keys()]) this.end(to);
   }
 }
 
-/** Dependencies of the receiving side. */
+/** Dependencies of the follower's side of a snapshot transfer. */
 interface ReceiveOptions extends TransferOptions {
   /** Called when all files are complete and verified. */
   readonly complete: (incoming: IncomingFiles) => void;
 }
 
-/** A transfer to this node. */
+/** The state of a snapshot transfer to this node. */
 interface Receiving {
   readonly from: string;
   readonly index: number;
   incoming: IncomingFiles | undefined;
-  /** The list of files, once it has arrived. */
+  /** The list of the snapshot's files; undefined until the leader has sent it. */
   offer: OfferedFiles | undefined;
   /** Whether the sender has reconnected. It may have restarted, and now offer different files up to the same index. */
   isUnsure: boolean;
@@ -278,12 +278,12 @@ export class FileReceiver {
     this.#options = options;
   }
 
-  /** Whether a transfer is in progress. */
+  /** Whether this node is receiving a snapshot. */
   get isBusy(): boolean {
     return this.#receiving !== undefined;
   }
 
-  /** A leader offers files that reach up to `index`. */
+  /** Handles the leader's offer of a snapshot that ends at the log index `index`. */
   offered(from: string, index: number): void {
     const receiving = this.#receiving;
     if (receiving?.from === from && receiving.index === index) {
@@ -294,7 +294,7 @@ export class FileReceiver {
     this.#begin(from, index);
   }
 
-  /** A peer has connected: if it sends files, this node must ask whether they are still the same ones. */
+  /** Called when a peer connects. If the peer was sending a snapshot, this node must check that its files are unchanged. */
   met(from: string): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.offer === undefined) return;
@@ -303,7 +303,7 @@ export class FileReceiver {
   }
 
   #begin(from: string, index: number): void {
-    // Files of an earlier offer would take up disk space until the next start.
+    // Delete the partial files of an earlier snapshot now: they would take up disk space until the next start.
     this.#receiving?.incoming?.discard();
     const lastMs = this.#options.nowMs();
     this.#receiving = {
@@ -324,7 +324,7 @@ export class FileReceiver {
     this.#options.sendControl(from, { kind: "wantFiles", index });
   }
 
-  /** The list of offered files has arrived. */
+  /** Handles the leader's list of the files in its snapshot. */
   listed(from: string, offer: OfferedFiles): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.index !== offer.index) return;
@@ -362,14 +362,14 @@ export class FileReceiver {
     if (awaited.size + receiving.writing === 0 && !receiving.isVerifying) this.#verify(receiving);
   }
 
-  /** A piece of a file has arrived. */
+  /** Handles a received piece of a snapshot file. */
   take(from: string, head: PieceHead, bytes: Uint8Array): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.index !== head.transfer) return;
     const { incoming, awaited } = receiving;
     const key = `${head.file} ${head.position}`;
     if (incoming === undefined || !awaited.has(key)) return;
-    // A damaged piece is ignored, and requested again later.
+    // Ignore a file piece with a wrong checksum. The piece is requested again later.
     if (pieceChecksum(bytes) !== head.checksum) return;
     awaited.delete(key);
     receiving.writing += 1;
@@ -421,7 +421,7 @@ export class FileReceiver {
     this.#receiving = undefined;
   }
 
-  /** Asks again for pieces that have not arrived, and gives up after a while. */
+  /** Requests missing pieces of snapshot files again, and aborts a transfer that makes no progress. */
   tick(): void {
     const receiving = this.#receiving;
     if (receiving === undefined || receiving.isVerifying) return;

@@ -88,7 +88,7 @@ export class Healing {
   newerFiles(): IncomingFiles | undefined {
     const incoming = this.#incoming;
     if (incoming === undefined) return undefined;
-    // Entries may have arrived during the transfer, and acknowledged ones must stay.
+    // Log entries may have arrived during the snapshot transfer. The snapshot must not discard acknowledged ones.
     const { raft } = this.#consensus;
     const { index, term } = incoming.offer;
     if (index > raft.commitIndex && termAt(raft, index) !== term) return incoming;
@@ -97,7 +97,7 @@ export class Healing {
     return undefined;
   }
 
-  /** Tells the members that the files up to `index` have replaced this log. */
+  /** Tells the members that this node has installed the snapshot that ends at `index`. */
   installed(index: number): void {
     for (const { nodeId } of this.#consensus.membership.members)
       this.#consensus.sendControl(nodeId, { kind: "filesEnded", index, isInstalled: true });
@@ -110,12 +110,12 @@ export class Healing {
       this.#consensus.drive({ kind: "snapshotStarted", to, index: offer.index });
   }
 
-  /** The leader offers this node files up to `index`. */
+  /** Handles the leader's offer of a snapshot that ends at the log index `index`. */
   offered(from: string, index: number): void {
     this.#receiver.offered(from, index);
   }
 
-  /** A member has connected: an offer may have been lost with the earlier connection, or the member may have restarted. */
+  /** Called when a member connects: it may have restarted, or a snapshot offer may have been lost with the old connection. */
   met(nodeId: string): void {
     this.#sender.met(nodeId);
     this.#receiver.met(nodeId);
@@ -183,7 +183,7 @@ export class Healing {
   }
 
   /**
-   * Repeats an offer of files. If the log was compacted past the offered index, ends the transfer instead: a new offer follows.
+   * Repeats a snapshot offer. If the log was compacted past the offered index, ends the transfer instead: a new offer follows.
    */
   #offerAgain(to: string, index: number): void {
     const { raft } = this.#consensus;

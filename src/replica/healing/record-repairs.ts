@@ -27,7 +27,7 @@ interface RecordRepairOptions {
   readonly offsets: PartitionOffsets;
 }
 
-/** Repairs one file after the other. */
+/** Repairs damaged log files with records fetched from peers, one file at a time. */
 export class RecordRepairs {
   readonly #options: RecordRepairOptions;
   #repair: ArchiveRepair | undefined;
@@ -54,8 +54,8 @@ export class RecordRepairs {
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
     if (!log.mayKeepRecordsAlone(damaged)) {
-      // The state may still need the entries of this file, until a base snapshot includes them. A file without a delta never gets
-      // into a base.
+      // The file's entries are needed until a base snapshot includes their state changes. If those changes were never saved
+      // to a delta file, no snapshot can include them, so the repair is impossible.
       if (damaged.isDerived) log.wantBase();
       else log.giveUp(damaged);
       return;

@@ -26,7 +26,7 @@ interface RepairOptions {
   readonly repaired: (entries: number) => void;
 }
 
-/** Repairs one segment after the other. */
+/** Repairs damaged segments with log entries fetched from peers, one segment at a time. */
 export class Repairs {
   readonly #options: RepairOptions;
   readonly #damaged: LiveSegment[] = [];
@@ -48,7 +48,7 @@ export class Repairs {
     return this.#damaged.length;
   }
 
-  /** A segment was found damaged. */
+  /** Queues a damaged segment for repair. */
   add(segment: LiveSegment, message: string): void {
     if (this.#damaged.includes(segment)) return;
     this.#options.logger.error("segment_damaged", {

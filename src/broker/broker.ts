@@ -39,8 +39,8 @@ import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 export type TopicView = Readonly<Pick<Topic, "id" | "name" | "partitions" | "mode">>;
 
 /**
- * Key under which readers wait for a topic name (see `WaitingReaders`). It is lower than all keys of readers that wait for
- * records. If two names have the same hash, the readers of both are woken, and look again.
+ * Key under which readers wait for a topic with this name to be created (see `WaitingReaders`). It is lower than all keys of
+ * readers that wait for records. If two names have the same hash, the readers of both are woken, and look again.
  */
 const topicWaitKey = (name: string): number => -(2 ** 32) - hash32(encodeText(name));
 

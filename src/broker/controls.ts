@@ -45,11 +45,11 @@ export interface ControlLimits {
 
 const NOTHING_DELETED = { deletedCount: 0, freedBytes: 0 };
 
-/** Accepts all changes except those of records, keys and groups. */
+/** Handles requests that change topics, start offsets and retention rules, one at a time. */
 export class Controls {
   readonly #replica: Replica;
   readonly #limits: ControlLimits;
-  /** Requests that wait until the one before them is answered. */
+  /** Queued requests to change topics or retention. Each waits until the previous one is answered. */
   readonly #queue: (() => void)[] = [];
   #isBusy = false;
   #isDraining = false;
@@ -194,7 +194,7 @@ export class Controls {
     return this.submit(() => {
       const topic = this.#replica.state.byName(name);
       if (topic === undefined) return { answer: fail(noSuchTopic(name)) };
-      // From here on, records are refused: they would follow the deletion in the log.
+      // Refuse new records for this topic from now on: they would follow the topic's deletion in the log.
       topic.isBeingDeleted = true;
       return {
         commands: [{ kind: "topicDeleted", topicId: topic.id }],
@@ -218,7 +218,7 @@ export class Controls {
     return this.#deleteBefore(request, false);
   }
 
-  /** @param isSettled Whether everything that was committed before the request came is applied here. */
+  /** @param isSettled Whether this node has applied every entry that was committed before the request arrived. */
   #deleteBefore(
     request: Parameters<Controls["deleteBefore"]>[0],
     isSettled: boolean,

@@ -70,7 +70,7 @@ type RangeOf = (
   partition: number,
 ) => { readonly startOffset: number; readonly nextOffset: number };
 
-/** Accepts changes of groups. */
+/** Handles offset commits, offset resets and deletions of consumer groups on the leader. */
 export class GroupChanges {
   readonly #replica: Replica;
   readonly #groupCommits: GroupCommits;
@@ -153,7 +153,7 @@ export class GroupChanges {
     return queue && wrongMode(group, "a work queue");
   }
 
-  /** Puts the offsets that are higher than the present ones into the log, then answers. */
+  /** Writes the offsets that advance the group's committed offsets to the log, then answers the request. */
   #move<T>(
     topic: Topic,
     group: Uint8Array,
@@ -260,7 +260,7 @@ export class GroupChanges {
     return this.#delete(request, false);
   }
 
-  /** @param isSettled Whether everything that was committed before the request came is applied here. */
+  /** @param isSettled Whether this node has applied every entry that was committed before the request arrived. */
   #delete(request: Parameters<GroupChanges["delete"]>[0], isSettled: boolean): Answer<undefined> {
     const replica = this.#replica;
     const gate = replica.gate.refusal;

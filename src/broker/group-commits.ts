@@ -18,7 +18,7 @@ const GROUP_COMMITTED_BYTES = 16;
 const NONE = -1;
 const ABSENT = -2;
 
-/** Commits, resets and deletions of groups. */
+/** Writes offset commits, resets and deletions of consumer groups to the log, and tracks them until they are applied. */
 export class GroupCommits {
   readonly #replica: Replica;
   readonly #groupsMax: number;
@@ -88,13 +88,13 @@ export class GroupCommits {
     return this.#pending.get(nameOf(topicId, partition, group)) !== undefined;
   }
 
-  /** Puts a commit into the open entry, which must have space for it. */
+  /** Adds an offset commit to the log entry being built, which must have space for it. */
   add(topicId: number, partition: number, group: Uint8Array, offset: number): void {
     const present = this.#present(nameOf(topicId, partition, group), topicId, partition, group);
     this.#put(putGroupCommitted, topicId, partition, group, offset, Math.max(offset, present));
   }
 
-  /** Puts a reset into the open entry, which must have space for it. @param offset -1: the group has committed none. */
+  /** Adds an offset reset to the log entry being built, which must have space for it. @param offset -1: no committed offset. */
   reset(topicId: number, partition: number, group: Uint8Array, offset: number): void {
     this.#put(putGroupReset, topicId, partition, group, offset, offset);
   }

@@ -24,17 +24,17 @@ export class GroupRounds {
   readonly #idleHoursMax: number;
   /** Ids of the topics whose groups the current scan has not finished. */
   #topicIds: number[] = [];
-  /** The group after which the next tick continues. */
+  /** Name of the last consumer group scanned. The next tick continues after this name. */
   #after: Uint8Array | undefined;
   #lastRoundMs = Number.NEGATIVE_INFINITY;
   /** Number of groups that expired while this node was the leader, counted per partition. */
   expired = 0;
-  /** The groups with the most commits when the last round ended, counted per partition. */
+  /** The consumer groups with the most commits in the last complete scan, counted per partition. */
   busiest: readonly BusyGroup[] = [];
   /** Candidates for `busiest` in the current scan: groups with more than `#rankMin` commits. */
   #ranked: BusyGroup[] = [];
   #rankMin = 0;
-  /** The hour of the log's time at the last tick, kept so that reading consumers need not read the clocks. */
+  /** The log clock's hour at the last tick, cached so that consume requests need not read the clock. */
   #hour: number;
 
   /** @param idleMsMax Milliseconds without a commit or a read after which a group expires; 0: never. */

@@ -29,11 +29,11 @@ export class Idempotency {
   /** Fingerprint of the current request: reset it, then add everything in which two requests can differ. */
   readonly fingerprint = new Fingerprint();
   readonly #replica: Replica;
-  /** Keys whose first write is in flight. Their `timestampMs` holds the index of its entry. */
+  /** Idempotency keys whose first write is not applied yet. Their `timestampMs` field holds that write's log index. */
   readonly #underWay: KeyWindow;
   readonly #found = newRemembered();
   readonly #outcome = newRemembered();
-  /** Index of the entry in flight in which `find` has found the key; 0: the entry is applied. */
+  /** Index of the unapplied log entry in which `find` last found an idempotency key; 0 if that entry is applied. */
   #foundIndex = 0;
 
   constructor(replica: Replica) {
@@ -49,7 +49,7 @@ export class Idempotency {
   find(scope: number, key: Uint8Array, partition = -1): Readonly<Remembered> | undefined {
     const { state, appliedIndex } = this.#replica;
     const found = this.#found;
-    // Applying this request first removes the keys that have expired by its timestamp.
+    // Ignore idempotency keys that expire by this request's timestamp: applying the request removes them first.
     const expiredMs = this.#replica.writes.entryMs - state.idempotencyTtlMs;
     this.#foundIndex = 0;
     if (state.keys.find(scope, key, found, partition, expiredMs)) return found;
@@ -59,7 +59,7 @@ export class Idempotency {
     return found;
   }
 
-  /** Whether the current request equals the one that `find` has returned. */
+  /** Whether the current request has the same fingerprint as the earlier request with the same idempotency key. */
   isSame(known: Readonly<Remembered>): boolean {
     const { low, high } = this.fingerprint;
     return known.fingerprintLow === low && known.fingerprintHigh === high;
@@ -77,8 +77,8 @@ export class Idempotency {
   }
 
   /**
-   * Whether the key was used before. If so, this also answers the request: like the first one, or with a refusal when the two
-   * requests differ.
+   * Whether the idempotency key was used before. If so, this also answers the request: like the first one, or with a refusal
+   * when the two requests differ.
    * @param note Called with further details of the first outcome, before the answer.
    */
   isKnown(
@@ -115,7 +115,7 @@ export class Idempotency {
     this.#underWay.add(key, outcome);
   }
 
-  /** This node is no longer the leader: drops the keys of writes in flight. */
+  /** This node is no longer the leader: drops the idempotency keys of writes in flight. */
   drop(): void {
     this.#underWay.trim(Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
   }

@@ -13,7 +13,7 @@ import type { BrokerTuning } from "./tuning.ts";
 export class KeyShares {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
-  /** Position after the last key that was looked at. */
+  /** Position of the next idempotency key to check for early eviction. */
   readonly #cursor: KeyCursor = { number: 0, address: 0 };
   readonly #outcome = newRemembered();
   /** Number of idempotency keys that this node has rewritten to the log to protect them from eviction. */

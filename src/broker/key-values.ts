@@ -45,7 +45,7 @@ export interface KvStep {
   readonly ttlMs: number;
 }
 
-/** Accepts writes of keys. */
+/** Validates key-value puts and deletions on the leader, and adds them to the log. */
 export class KeyValues {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -55,7 +55,7 @@ export class KeyValues {
   readonly #pending = new Pending<KeyView>();
   /** Ids of namespaces whose creation is in flight, by name. */
   readonly #namespaces = new Pending<number>();
-  /** Tracks, as its total weight, the bytes that unapplied puts will add to the store. */
+  /** Sums the bytes that unapplied puts will add to the key-value store. */
   readonly #bytes = new Pending<undefined>();
   /** Unapplied increases of each namespace's floor: the `cas` version from which its new keys continue. */
   readonly #floors = new Pending<number>();
@@ -68,7 +68,7 @@ export class KeyValues {
     this.#keys = new Idempotency(replica);
   }
 
-  /** Accepts a write of a key, or returns at once why not. */
+  /** Accepts a put or deletion of a key, or returns the reason for refusing it. */
   write(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
@@ -127,7 +127,7 @@ export class KeyValues {
     const known = kv.namespace(namespace);
     const name = pendingName(this.#idOf(namespace) ?? 0, key);
     if (this.#pending.get(name) !== undefined) {
-      // The value is known once the changes in flight are applied.
+      // The key has unapplied changes, so its value is not available yet: retry once they are applied.
       const again = (): void => {
         const refusal = this.write(waiter, request);
         if (refusal !== undefined) sink.refused(waiter, refusal);
@@ -206,8 +206,8 @@ export class KeyValues {
   }
 
   /**
-   * The refusal when these steps would together exceed a limit; undefined when they fit. Writes in flight count as if they were
-   * applied. Deletions in flight free their space only once they are applied.
+   * The refusal when these puts and deletions together would exceed a limit of the store; undefined when they fit. Writes in
+   * flight count as if they were applied. Deletions in flight free their space only once they are applied.
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
     const { kv } = this.#replica;
@@ -286,8 +286,8 @@ export class KeyValues {
   }
 
   /**
-   * Puts a step into the open entry, which must have space for it. Returns the key's new `cas`.
-   * @param isExpired The key had expired when the step was decided: it is deleted first.
+   * Adds a put or deletion to the log entry being built, which must have space for it. Returns the key's new `cas`.
+   * @param isExpired The key had expired when the change was decided: it is deleted first.
    */
   add(step: KvStep, isExpired: boolean): number {
     const { batcher, openIndex } = this.#replica.writes;

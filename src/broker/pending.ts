@@ -1,10 +1,10 @@
 // Changes in the leader's log that are not applied yet, by key. The leader checks requests against the applied state plus these
 // changes. Their number is bounded by the entries in flight.
 
-/** Values that entries in flight will set. */
+/** A map of the values that the leader's unapplied log entries will set. */
 export class Pending<Value> {
   readonly #values = new Map<string, { readonly value: Value; readonly index: number }>();
-  /** Keys in the order of their entries. Those before `#head` are applied. */
+  /** The pending changes in log order. Those before `#head` are already applied. */
   #order: { readonly key: string; readonly index: number; readonly weight: number }[] = [];
   #head = 0;
   #weight = 0;

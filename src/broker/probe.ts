@@ -141,7 +141,7 @@ export class NodeProbe {
       writeBytes: log.probe.bytesPerWrite,
       /** Histogram of the records per log entry. */
       entryRecords: log.probe.recordsPerEntry,
-      /** Entries and bytes that wait for the write in flight. */
+      /** Log entries, and their bytes, that are queued behind the current disk write. */
       queuedEntries: batcher.queue.reduce((sum, write) => sum + write.entryCount, 0),
       queuedBytes: batcher.queue.reduce((sum, write) => sum + write.end - write.start, 0),
     };

@@ -22,7 +22,7 @@ export class Producer {
     this.#rocket = rocket;
   }
 
-  /** Accepts a produce request, or returns at once why not. */
+  /** Accepts a produce request, or returns the reason for refusing it. */
   produce(waiter: number, request: ProduceRequest): Refusal | undefined {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
@@ -100,7 +100,7 @@ export class Producer {
     if (known === undefined) return false;
     let isSame = this.#keys.isSame(known);
     if (!isSame) {
-      // The first request may have asked for this partition, or for none.
+      // The original request may have named this partition or left the choice to the broker: try the other fingerprint.
       this.#print(request, request.partition >= 0 ? -1 : known.partition);
       isSame = this.#keys.isSame(known);
     }
@@ -119,7 +119,7 @@ export class Producer {
         print.bytes(body.subarray(ranges[2 * i], ranges[2 * i + 1]));
   }
 
-  /** This node is no longer the leader: drops the keys of writes in flight. */
+  /** This node is no longer the leader: drops the idempotency keys of writes in flight. */
   drop(): void {
     this.#keys.drop();
   }

@@ -13,14 +13,14 @@ import type { BrokerTuning } from "./tuning.ts";
 type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 
 /**
- * What is known of the oldest chunk of each partition of a topic: it lets a pass skip most partitions without reading the log.
+ * Caches each partition's oldest record batch (offset and time), so that retention can skip most without reading the log.
  */
 interface Oldest {
-  /** First offset of the chunk. The other values are valid while this is the partition's start offset. */
+  /** First offset of each partition's oldest record batch. The cached values are valid while this equals the start offset. */
   readonly offset: Float64Array;
-  /** When the record was appended. */
+  /** Append time of each partition's oldest record. */
   readonly appendedMs: Float64Array;
-  /** End of the partition, if this chunk was also its newest one; else -1. */
+  /** End offset of each partition whose oldest record batch was also its newest; -1 for other partitions. */
   readonly endOffset: Float64Array;
 }
 
@@ -39,12 +39,12 @@ interface Pass {
   readonly floors: ControlCommand[];
   readonly startedMs: number;
   overdueMs: number;
-  /** A read of the log or a proposal is in flight, and the next step waits for it. */
+  /** Whether the retention pass is waiting for a disk read or for a proposed log entry. */
   isWaiting: boolean;
   readonly end: () => void;
 }
 
-/** Finds and raises start offsets, in one pass at a time. */
+/** Enforces retention by raising the start offsets of partitions. Runs one pass over all partitions at a time. */
 export class RetentionPass {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -52,7 +52,7 @@ export class RetentionPass {
   readonly #rocket: RocketTopics;
   #oldest = new Map<number, Oldest>();
   #pass: Pass | undefined;
-  /** Functions that start the passes which wait for the current one. */
+  /** Requested retention passes that are queued behind the running one. Each function starts its pass. */
   readonly #asked: (() => void)[] = [];
   #nextMs = 0;
   /** The longest time by which a record had exceeded its `ttl_ms` in the last complete retention pass. */
@@ -66,7 +66,7 @@ export class RetentionPass {
     this.#rocket = rocket;
   }
 
-  /** Starts a pass with the configured rules when one is due. */
+  /** Starts a retention pass with the configured rules when one is due. */
   tick(nowMs: number): void {
     const { segments } = this.#replica.log;
     const newestFile = segments.all().at(-1)?.sequence ?? 0;
@@ -76,7 +76,7 @@ export class RetentionPass {
     this.start();
   }
 
-  /** Starts a pass with the configured rules, unless one is in progress. */
+  /** Starts a retention pass with the configured rules, unless one is in progress. */
   start(): void {
     const { state } = this.#replica;
     if (this.#pass === undefined && this.#replica.isLeading)
@@ -86,7 +86,7 @@ export class RetentionPass {
       );
   }
 
-  /** Runs one pass over all partitions with the limits that `limitsOf` returns, after the passes that were requested before. */
+  /** Queues one retention pass over all partitions, with the limits that `limitsOf` returns. */
   run(limitsOf: LimitsOf): Promise<void> {
     return new Promise((resolve) => {
       const begin = (): void => this.#begin(limitsOf, resolve);
@@ -95,12 +95,12 @@ export class RetentionPass {
     });
   }
 
-  /** @param end Called when the pass is over. */
+  /** @param end Called when the retention pass is over. */
   #begin(limitsOf: LimitsOf, end: () => void): void {
     const { log, state } = this.#replica;
     this.#rocket.trim(limitsOf);
     const topics = [...state.topics()].filter(({ mode }) => mode === "sealed");
-    // Drops what is known of deleted topics.
+    // Remove deleted topics from the cache of each partition's oldest record.
     this.#oldest = new Map(
       topics.flatMap(({ id }) => {
         const known = this.#oldest.get(id);
@@ -122,7 +122,7 @@ export class RetentionPass {
     };
   }
 
-  /** Continues the current pass for about a millisecond. */
+  /** Continues the current retention pass for about a millisecond. */
   step(): void {
     const pass = this.#pass;
     if (pass === undefined || pass.isWaiting) return;
@@ -150,11 +150,11 @@ export class RetentionPass {
     this.#overdueMs = pass.overdueMs;
     this.#pass = undefined;
     pass.end();
-    // Start the next requested pass at once: periodic passes would otherwise starve it.
+    // Start the next requested retention pass at once: periodic passes would otherwise starve it.
     this.#asked.shift()?.();
   }
 
-  /** Looks at some partitions, and starts a search in those where a record may exceed the limits. */
+  /** Checks the next partitions, and searches for a new start offset in those that may exceed their retention limits. */
   #look(pass: Pass): void {
     const nowMs = this.#replica.time.now();
     const { partitionsPerStepMax } = this.#tuning;
@@ -216,14 +216,14 @@ export class RetentionPass {
     const goOn = (): void => {
       pass.isWaiting = false;
     };
-    // The reader reports what it cannot read. The pass skips that segment and continues with the other partitions.
+    // The log reader reports read errors itself. Retention skips the unreadable segment and handles the other partitions.
     step.then(goOn, () => {
       pass.walk.skipSegment();
       goOn();
     });
   }
 
-  /** All searches have finished: collects the start offsets to raise. */
+  /** Collects the new start offsets that the retention pass has found, once all partitions are searched. */
   #conclude(pass: Pass): void {
     for (const { topic, partition, search } of pass.searches) {
       const { offset: startOffset, bytesBelow } = search;
@@ -269,7 +269,7 @@ export class RetentionPass {
   }
 }
 
-/** A search that begins at the present start offset of a partition. */
+/** Creates the search for a partition's new start offset, beginning at the current start offset. */
 const searchOf = (
   topic: Topic,
   partition: number,

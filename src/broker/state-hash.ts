@@ -30,7 +30,7 @@ export class StateHash {
     return this.#sum.text();
   }
 
-  /** Stops the computation. */
+  /** Stops computing the state hash. */
   end(): void {
     this.#broker.end();
     this.#kv.end();

@@ -29,10 +29,10 @@ import { Idempotency, rememberedBytes, TRANSACTION_SCOPE } from "./idempotency.t
 import { casMismatch, type KeyValues } from "./key-values.ts";
 import type { HeldInQueue, Queues } from "./queues/queues.ts";
 
-/** Bytes that the remembered outcome takes for one part of a transaction, at most. */
+/** Maximum bytes per operation of a transaction in the outcome that is stored with its idempotency key. */
 const OUTCOME_BYTES = 24;
 
-/** A record with its partition and offset. */
+/** A record of a transaction, with the partition and offset assigned to it. */
 interface Placed {
   readonly topic: Topic;
   readonly partition: number;
@@ -40,7 +40,7 @@ interface Placed {
   readonly request: ProduceRequest;
 }
 
-/** Part of a transaction, to name the one that failed. */
+/** The sections of a transaction request. An error names the section that failed. */
 type PartName = "expect" | "produce" | "commit" | "kv" | "settle";
 
 /** Dependencies of transactions. */
@@ -51,7 +51,7 @@ interface TransactionParts {
   readonly queues: Queues;
 }
 
-/** Accepts transactions. */
+/** Validates transactions on the leader, and writes each one to a single log entry. */
 export class Transactions {
   readonly #parts: TransactionParts;
   readonly #keys: Idempotency;
@@ -62,7 +62,7 @@ export class Transactions {
   }
 
   /**
-   * Accepts a transaction, or returns at once why not.
+   * Accepts a transaction, or returns the reason for refusing it.
    * @param note Called with the outcome, before the sink is called.
    */
   transact(
@@ -140,7 +140,7 @@ export class Transactions {
     const cas = kv.map((step, i) => {
       const { current, isExpired } = looked[i] ?? { current: 0, isExpired: false };
       const isPut = step.value !== undefined;
-      // When a transaction deletes an expired key, that deletion stands for the expiry.
+      // If a transaction deletes an expired key, no separate expiry is logged: the deletion is enough.
       if (!isPut && current === 0 && !isExpired) return 0;
       const made = keyValues.add(step, isPut && isExpired);
       return isPut || current > 0 ? made : 0;
@@ -160,7 +160,7 @@ export class Transactions {
     replica.writes.wantSubmit();
   }
 
-  /** The refusal when an expectation does not hold; undefined when it does. */
+  /** Checks one precondition of a transaction. Returns a refusal if it fails, otherwise undefined. */
   #unmet(expectation: Expectation): Refusal | undefined {
     const { keyValues, groupCommits } = this.#parts;
     if (expectation.kind === "key") {
@@ -304,7 +304,7 @@ export class Transactions {
     }
   }
 
-  /** This node is no longer the leader: drops the keys of transactions in flight. */
+  /** This node is no longer the leader: drops the idempotency keys of transactions in flight. */
   drop(): void {
     this.#keys.drop();
   }
@@ -319,7 +319,7 @@ function spread(topic: Topic, key: Uint8Array | undefined): number {
 }
 
 /**
- * Encodes the outcome that is remembered with the idempotency key. It holds only numbers: a repeated request brings the names.
+ * Encodes a transaction's outcome for storage with its idempotency key. Omits names: a retry supplies them again.
  */
 function encodeOutcome({ raftIndex, produced, cas }: TransactionOutcome): Uint8Array {
   const places = produced.flatMap(({ partition, offset }) => [partition, offset]);

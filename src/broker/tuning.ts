@@ -3,7 +3,7 @@
 
 /** Thresholds of the leader's decisions. */
 export interface BrokerTuning {
-  // -- keys
+  // -- thresholds of the key-value store
   /** Milliseconds between two searches for expired keys, and keys that one search deletes at most. */
   readonly expiryIntervalMs: number;
   readonly expiredPerLookMax: number;
@@ -14,7 +14,7 @@ export interface BrokerTuning {
   readonly tombstoneBytesShare: number;
   /** Maximum number of namespaces whose tombstones are dropped in one expiry scan. */
   readonly floorsPerLookMax: number;
-  /** Maximum number of tombstones that one round of upkeep looks at, to free the memory of dropped ones. */
+  /** Maximum number of tombstones that one background tick checks, to free the memory of expired ones. */
   readonly sweptPerTickMax: number;
   /** Maximum number of keys that one step of a listing looks at, tombstones included. */
   readonly listedPerStepMax: number;
@@ -24,7 +24,7 @@ export interface BrokerTuning {
   /** Bytes of log entries that one read of key changes covers, approximately. */
   readonly keyChangesBytes: number;
 
-  // -- idempotency keys
+  // -- thresholds for protecting idempotency keys from eviction
   /** When the idempotency key table is full, its oldest 1 / `leavingKeysShare` counts as close to eviction. At least 4. */
   readonly leavingKeysShare: number;
   /** Maximum number of idempotency keys close to eviction that one tick checks, which takes a millisecond. */
@@ -32,32 +32,32 @@ export interface BrokerTuning {
   /** The cost of rewriting one idempotency key to the log, as a number of key checks. At least 1. */
   readonly looksPerRenewal: number;
 
-  // -- groups
-  /** Milliseconds between the starts of two rounds that look for idle groups, and groups that one step looks at. */
+  // -- thresholds of the scan of consumer groups
+  /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
   readonly groupsPerLookMax: number;
   /** Groups for which metrics are exported by name, counted per partition: those with the most commits. */
   readonly busiestGroupsMax: number;
 
-  // -- retention
+  // -- thresholds of retention passes
   /** Milliseconds between the starts of two retention passes. */
   readonly retentionPassMs: number;
-  /** Maximum number of partitions that one step of a pass looks at, and bytes of the log that it reads. */
+  /** Maximum number of partitions that one step of a retention pass checks, and of log bytes that the step reads. */
   readonly partitionsPerStepMax: number;
   readonly retentionStepBytes: number;
   /** Maximum number of partition start offsets that one log entry raises. */
   readonly floorsPerEntryMax: number;
 
-  // -- rocket topics
+  // -- thresholds of rocket (in-memory) topics
   /** Number of offsets that the leader reserves at a time for a partition of a rocket (in-memory) topic. */
   readonly rocketBlockOffsets: number;
   /** Maximum number of produce requests that may wait for a block of offsets to be reserved. */
   readonly rocketWaitingMax: number;
-  /** Bytes of the smallest and the largest page of a partition. Powers of two. */
+  /** Minimum and maximum size of a memory page of a rocket (in-memory) partition, in bytes. Powers of two. */
   readonly rocketPageBytesMin: number;
   readonly rocketPageBytesMax: number;
 
-  // -- work queues
+  // -- limits of work queues
   readonly queuesMax: number;
   /** Maximum number of leased or deferred messages in all work queues together. */
   readonly queueMessagesMax: number;
@@ -71,7 +71,7 @@ export interface BrokerTuning {
   /** Milliseconds for which a work queue skips a message whose change is not applied yet. */
   readonly queuePostponedMs: number;
 
-  // -- backups
+  // -- limits of backups
   readonly backupsMax: number;
   /** Bytes of memory that one backup reads into. */
   readonly backupPieceBytes: number;

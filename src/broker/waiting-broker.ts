@@ -13,7 +13,7 @@ const nothing = () => undefined;
 const none = () => [];
 const notCalled = () => nothing;
 
-/** A broker without data. */
+/** The stand-in broker that refuses requests until the node has opened its log. */
 export const WAITING_BROKER = {
   logId: "",
   appliedBatchId: 0,

@@ -25,7 +25,7 @@ export class KvHash implements KeyWalk {
   readonly #moment = new Moment();
   readonly #numbers = new Uint8Array(24);
   readonly #view = viewOf(this.#numbers);
-  /** The next step continues after this key. */
+  /** The last key hashed. The next hashing step continues after this key. */
   #after = NO_KEY;
 
   /** Begins to hash the state as it is now. The caller must call `end`. */
@@ -36,12 +36,12 @@ export class KvHash implements KeyWalk {
     state.walks.add(this);
   }
 
-  /** Stops observing changes. Must be called whether the walk was completed or not. */
+  /** Stops tracking key changes for the hash. Must be called even if hashing was not completed. */
   end(): void {
     this.#state.walks.delete(this);
   }
 
-  /** Adds about `max` keys. Returns the unused part of `max`: 0 means that there may be more keys. */
+  /** Hashes about `max` keys. Returns the unused part of `max`: 0 means that there may be more keys. */
   step(max: number): number {
     let left = max;
     for (; this.#id <= this.#lastId; this.#id++) {

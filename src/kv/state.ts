@@ -20,11 +20,11 @@ import { KvReader } from "../model/kv-codec.ts";
 import { KV_TUNING, type KvTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 32;
-/** Kinds of slots: `DELETED` and `EXPIRED` are tombstones. */
+/** States of a stored key. `DELETED` and `EXPIRED` are tombstones. */
 const DELETED = 0;
 const LIVE = 1;
 const EXPIRED = 2;
-/** Stands for a missing address. */
+/** The null value for the memory address of a key or tombstone. */
 const NONE = -1;
 
 /** A namespace: keys that are grouped under one name. */
@@ -77,7 +77,7 @@ export type KeyItem =
       readonly deadlineMs: 0;
     };
 
-/** A walk over all keys that must see them as they were when it began. It is told of every change in advance. */
+/** A scan of all keys that must see them as they were when it began. It is notified before every change. */
 export interface KeyWalk {
   /** @param item The key before the change; undefined if it is new. */
   beforeChange(namespaceId: number, key: Uint8Array, item: KeyItem | undefined): void;
@@ -98,7 +98,7 @@ export class KvState {
   readonly #byId = new Map<number, Namespace>();
   readonly #deadlines: DeadlineHeap;
   readonly #reader = new KvReader();
-  /** Index of the entry up to which this state was loaded from saved state. For earlier changes the entry is not known. */
+  /** Last log index included in the state loaded from disk. The log indexes of key changes up to it are unknown. */
   foldedIndex = 0;
   /** Number of namespaces with at least one key that has a value. */
   occupiedCount = 0;
@@ -120,14 +120,14 @@ export class KvState {
   readonly #order = { bytes: 0 };
   /** Number of keys that have expired since startup. */
   expiredCount = 0;
-  /** Number of keys visited besides those that commands name: a measure of the work that one event-loop turn must limit. */
+  /** Number of keys visited in addition to those that commands name. Measures the extra work per event-loop turn. */
   walkedKeys = 0;
   /** The highest namespace id. */
   lastNamespaceId = 0;
   /** Scans in progress, which are notified before each change of a key. */
   readonly walks = new Set<KeyWalk>();
 
-  /** @param tuning Limits that differ from those of production. */
+  /** @param tuning Overrides for the default thresholds of the key-value store. */
   constructor(tuning: Partial<KvTuning> = {}) {
     const whole = { ...KV_TUNING, ...tuning };
     const sharedSlotBytesMax = Math.min(whole.sharedSlotBytesMax, whole.pageBytes);
@@ -260,7 +260,7 @@ export class KvState {
     const key = reader.bytes.subarray(reader.keyStart, reader.keyEnd);
     const known = this.#find(namespace, key);
     const before = this.#viewAt(namespace, known);
-    // A renewal changes only the deadline.
+    // A TTL renewal changes only the key's expiry time, and keeps its `cas` version.
     const isRenewal = reader.isPut && before.isLive && reader.cas === before.cas;
     if (!isRenewal && (reader.cas !== before.cas + 1 || !(reader.isPut || before.isLive)))
       this.irregularChanges += 1;
@@ -327,7 +327,7 @@ export class KvState {
     return namespace;
   }
 
-  /** @param known Address of the key; -1 if it is new. */
+  /** @param known Memory address of the stored key; -1 if the key is new. */
   #change(namespace: Namespace, key: Uint8Array, reader: KvReader, known: number): void {
     this.#put(namespace, key, reader, known);
     this.sweep(this.#tuning.sweptPerChange);
@@ -378,8 +378,8 @@ export class KvState {
   }
 
   /**
-   * Removes a slot that is about to change or go from the counts, the deadlines and the list of tombstones. It stays in the
-   * ordered list of keys.
+   * Removes a key from the counters, the expiry heap and the tombstone list, before the key is changed or freed. The key
+   * stays in the sorted key list.
    */
   #detach(namespace: Namespace, address: number): void {
     this.#arena.seek(address);
@@ -395,7 +395,7 @@ export class KvState {
     if (view.getFloat64(at + 16, true) > 0) this.#deadlines.remove(view.getUint32(at + 28, true));
   }
 
-  // -- tombstones
+  // -- each namespace's linked list of tombstones
 
   /** Appends a tombstone to the list of its namespace. */
   #bury(namespace: Namespace, address: number, cas: number, keyBytes: number): void {
@@ -469,7 +469,7 @@ export class KvState {
     }
   }
 
-  // -- memory
+  // -- compaction of memory pages, and key lookup
 
   /** Moves at most `max` keys out of memory pages that are mostly empty, so that these pages can be freed. */
   #compact(max: number): void {
@@ -548,7 +548,7 @@ export class KvState {
     return namespace.keys.find(this.#compareWanted);
   }
 
-  /** One function for all searches: creating a new one for each search costs four times as much as the search itself. */
+  /** All key lookups share this comparator: allocating a closure per lookup costs four times as much as the lookup. */
   readonly #compareWanted = (address: number): number => this.#compare(address, this.#wanted);
 
   /** Compares the key at an address with `key`, byte by byte. */

@@ -18,7 +18,7 @@ export interface KvTuning extends ArenaTuning {
   readonly sweptPerChange: number;
 }
 
-/** The values that production uses. */
+/** The key-value store's thresholds in production. */
 export const KV_TUNING: KvTuning = Object.freeze({
   pageBytes: 1 << 20,
   sharedSlotBytesMax: 1 << 16,

@@ -49,7 +49,7 @@ export const COMMAND = {
   /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. Needs feature level 2. */
   queueSet: 24,
   queueDeleted: 25,
-  /** The first offset of a partition that a queue has not seen yet, and the number of messages that it gave up there. */
+  /** A work queue's next unread offset in a partition, and the number of messages there that failed for good. */
   queueAdvanced: 26,
   /** `messageHeld`: a queue message was leased or deferred. `messageSettled`: the queue has finished with a message. */
   messageHeld: 27,
@@ -72,7 +72,7 @@ export const KV_DELETED_FIXED_BYTES = 16;
 export const RETENTION_ALL_TOPICS = 0;
 export const RETENTION_ALL_PARTITIONS = 0xff_ff;
 
-/** Commands that are rare, as objects. Chunks, keys, groups and idempotency keys are read in place instead. */
+/** The rare log commands, decoded to objects. Those for records, keys, groups and idempotency keys are read in place. */
 export type ControlCommand =
   | {
       readonly kind: "settings";
@@ -238,7 +238,7 @@ export interface Remembered {
 
 const NO_DETAIL = new Uint8Array(0);
 
-/** An empty outcome to read into. */
+/** Returns a blank outcome of an idempotent request, for the decoder to fill. */
 export const newRemembered = (): Remembered => ({
   topicId: 0,
   partition: 0,
@@ -302,7 +302,7 @@ export class CommandCursor {
   #next = 0;
   #end = 0;
 
-  /** Starts over on `bytes[start, end)`. `view` is a view of `bytes`. */
+  /** Points the cursor at the commands in `bytes[start, end)`. `view` is a view of `bytes`. */
   reset(bytes: Uint8Array, view: DataView, start: number, end: number): this {
     this.bytes = bytes;
     this.view = view;

@@ -68,6 +68,6 @@ const HOURS = 65_535;
 /** Converts a timestamp to the hour number that is stored with a group's commit. Hour numbers begin at 1. */
 export const hourOf = (timeMs: number): number => 1 + (Math.floor(timeMs / GROUP_HOUR_MS) % HOURS);
 
-/** Hours from one hour to a later one. */
+/** Hours elapsed between two stored hour numbers (see `hourOf`), allowing for wraparound. */
 export const hoursBetween = (earlier: number, later: number): number =>
   (later - earlier + HOURS) % HOURS;

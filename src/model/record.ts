@@ -110,7 +110,7 @@ export class RecordCursor {
   valueEnd = 0;
   isBroken = false;
 
-  /** Starts over on `bytes[start, end)`. */
+  /** Points the cursor at the records in `bytes[start, end)`. */
   reset(bytes: Uint8Array, start: number, end: number): this {
     this.bytes = bytes;
     this.position = start;
@@ -158,7 +158,7 @@ export class RecordCursor {
     let value = 0;
     let scale = 1;
     for (let i = 0; i < VARINT_BYTES_MAX; i++) {
-      // Past the end this reads undefined, which `& 127` turns into 0. `next` then finds the position past the end.
+      // A byte past the buffer's end is undefined and decodes as 0. `next` then detects the overrun from the position.
       const byte = this.bytes[this.position++] as number;
       value += (byte & 127) * scale;
       if ((byte & 128) === 0) return value;

@@ -24,7 +24,7 @@ export interface GroupOffset {
   readonly committedOffset: number;
 }
 
-/** A group's slot in one partition. The name is valid until the next command is applied. */
+/** A consumer group's stored state in one partition. The name is valid until the next command is applied. */
 interface GroupSlot {
   readonly name: Uint8Array;
   readonly partition: number;
@@ -41,7 +41,7 @@ export class GroupTable {
   readonly #topics = new Map<number, OrderedAddresses>();
   /** Bytes of memory of all ordered lists of groups. */
   readonly #order = { bytes: 0 };
-  /** Slots of deleted topics, whose memory is freed in small steps. */
+  /** Consumer groups of deleted topics, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<number>[] = [];
   /** State-hash scans in progress. Each must see the groups as they were when it began. */
   readonly #walks = new Set<GroupWalk>();
@@ -158,7 +158,7 @@ export class GroupTable {
     this.#forgotten.push(topic.drain()[Symbol.iterator]());
   }
 
-  /** Frees memory. Handles at most `max` groups. */
+  /** Frees memory left by deleted topics and consumer groups. Handles at most `max` groups. */
   sweep(max: number): void {
     // A state-hash scan in progress may still have to read the groups of a deleted topic.
     if (this.#walks.size > 0) return;
@@ -200,7 +200,7 @@ export class GroupTable {
       yield { group: decodeText(name), partition, committedOffset };
   }
 
-  /** Like `of`, but without decoding names. */
+  /** Iterates over a topic's consumer groups as `of` does, but leaves their names as bytes. */
   *slots(topicId: number, after?: Uint8Array): Iterable<GroupSlot> {
     const topic = this.#topics.get(topicId);
     if (topic !== undefined)
@@ -248,7 +248,7 @@ export class GroupTable {
     return length - group.length || view.getUint16(at + 6, true) - partition;
   }
 
-  // -- the state hash
+  // -- hashing of committed offsets, for comparing the state of nodes
 
   /** Begins to add up the hashes of all groups as they are now. */
   walk(sum: PrintSum): GroupWalk {
@@ -293,7 +293,7 @@ export class GroupWalk {
   /** The group and partition at which the next step of the scan begins. */
   #name = NO_GROUP;
   #partition = 0;
-  /** Stops observing changes. Must be called once, whether the walk was completed or not. */
+  /** Stops tracking group changes for the state hash. Must be called once, even if hashing was not completed. */
   readonly end: () => void;
 
   constructor(
@@ -308,7 +308,7 @@ export class GroupWalk {
     this.end = end;
   }
 
-  /** Adds at most `max` groups. Returns the unused part of `max`: 0 means that there may be more groups. */
+  /** Hashes at most `max` groups. Returns the unused part of `max`: 0 means that there may be more groups. */
   step(max: number): number {
     let left = max;
     for (let topic = this.#topics[0]; topic !== undefined; topic = this.#topics[0]) {

@@ -18,7 +18,7 @@ import { NOT_LEASED } from "../model/queue-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 const SLOT_BYTES = 48;
-/** Stands for a missing address. */
+/** The null value for the memory address of a queue message. */
 const NONE = -1;
 /** Heap position of a message that is not in the heap, because an earlier message with its key is unsettled. */
 const NOWHERE = 0xff_ff_ff_ff;
@@ -96,7 +96,7 @@ export class QueueMessages {
     this.#count(message, 1);
   }
 
-  /** Removes a settled message. Returns false when it is not held. */
+  /** Removes a settled message. Returns false when it is not stored. */
   remove(partition: number, offset: number): boolean {
     const table = this.#table;
     const address = table.find(this.#queueId, partition, offset);
@@ -203,7 +203,7 @@ export class MessageTable {
     view.setUint32(at + 40, message.keyHash, true);
   }
 
-  /** Adds a message that is not held yet. Returns its address. */
+  /** Stores a newly leased or deferred message. Returns its memory address. */
   add(queueId: number, message: HeldMessage): number {
     const address = this.#arena.take(SLOT_BYTES);
     this.write(address, queueId, message);
@@ -214,7 +214,7 @@ export class MessageTable {
     return address;
   }
 
-  /** Address of a message; -1 when it is not held. */
+  /** Memory address of a leased or deferred message; -1 if there is no such message. */
   find(queueId: number, partition: number, offset: number): number {
     const hash = hashOf(queueId, partition, offset);
     for (let address = this.#byOffset.first(hash); address >= 0; address = this.#byOffset.next()) {

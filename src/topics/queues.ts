@@ -128,7 +128,7 @@ export class QueueTable {
    * @param isSaved Saved state has only the last change of each message.
    */
   apply(command: CommandCursor, isSaved: boolean): void {
-    // These commands have the id of the queue where others have the id of a topic.
+    // In commands about queue messages, the `topicId` field holds the id of the queue.
     const queue = this.#byId.get(command.topicId);
     if (queue === undefined) return;
     if (command.kind === COMMAND.messageHeld) this.#hold(queue, command, isSaved);

@@ -14,14 +14,14 @@ export class TopicsHash {
   readonly #sum: PrintSum;
   readonly #topics: Topic[];
   readonly #groups: GroupWalk;
-  /** The slots of idempotency keys never change, so they can be read later. */
+  /** The idempotency keys to hash. Their stored bytes never change, so later hashing steps can read them without a copy. */
   readonly #keys: Iterator<Uint8Array>;
   #place = 0;
   readonly #numbers = new Uint8Array(48);
   readonly #view = viewOf(this.#numbers);
 
   /**
-   * Begins the walk. The caller must call `end`. Copies the numbers of all partitions, which takes some milliseconds for
+   * Begins hashing. The caller must call `end`. Copies the offsets and sizes of all partitions, which takes some milliseconds for
    * 100,000.
    */
   constructor(state: TopicsState, sum: PrintSum) {
@@ -54,12 +54,12 @@ export class TopicsHash {
     this.#keys = state.keys.slots()[Symbol.iterator]();
   }
 
-  /** Stops observing changes. Must be called whether the walk was completed or not. */
+  /** Stops tracking changes for the state hash. Must be called even if hashing was not completed. */
   end(): void {
     this.#groups.end();
   }
 
-  /** Adds about `max` items. Returns the unused part of `max`: 0 means that there may be more items. */
+  /** Hashes about `max` partitions, groups and idempotency keys. Returns the unused part of `max`; 0: more may remain. */
   step(max: number): number {
     let left = max;
     while (left > 0) {

@@ -109,7 +109,7 @@ export class TopicsState {
 
   readonly tuning: TopicsTuning;
 
-  /** @param tuning Limits that differ from those of production. */
+  /** @param tuning Overrides for the default sizes of the in-memory tables. */
   constructor(tuning: Partial<TopicsTuning> = {}) {
     const whole = { ...TOPICS_TUNING, ...tuning };
     this.tuning = whole;

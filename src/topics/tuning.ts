@@ -1,7 +1,7 @@
 // Limits of the tables in memory. Production uses `TOPICS_TUNING`. The simulators choose small values at random, so that ten
 // groups and keys are enough to reach code that production reaches with thousands.
 
-/** Limits of the tables in memory. */
+/** Sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
 export interface TopicsTuning {
   /** Bytes of a memory page for committed offsets of groups. A slot with its group's name must fit. */
   readonly groupPageBytes: number;
@@ -19,7 +19,7 @@ export interface TopicsTuning {
   readonly settlementsKept: number;
 }
 
-/** The values that production uses. */
+/** The sizes of the in-memory tables in production. */
 export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   groupPageBytes: 1 << 16,
   groupBlockAddressesMax: 256,

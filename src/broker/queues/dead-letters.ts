@@ -31,7 +31,7 @@ export function readRecord(
 ): Promise<StoredRecord | undefined> {
   const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
   const batch = read(request);
-  // The bytes are valid only until the next `await`.
+  // Copy the record at once: the bytes of a read are valid only until the next `await`.
   return batch instanceof Promise
     ? batch.then((found) => recordOf(found, offset))
     : Promise.resolve(recordOf(batch, offset));
@@ -65,7 +65,7 @@ export class DeadLetters {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
   readonly #read: ReadRecords;
-  /** Messages whose records are being read. */
+  /** Messages whose records are being read, to be copied to the dead-letter topic. */
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 

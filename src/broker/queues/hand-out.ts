@@ -48,7 +48,7 @@ export class HandOut {
   readonly #unseen: UnseenRecords;
   readonly #tuning: BrokerTuning;
   readonly #giveUp: (queue: Queue, message: HeldMessage) => void;
-  /** The partition at which the next request begins, so that no partition is left out. */
+  /** Round-robin counter: each lease request starts at another partition, so that no partition starves. */
   #turn = 0;
 
   /** @param giveUp Called with a message that has used up its attempts. */
@@ -91,7 +91,7 @@ export class HandOut {
     return { messages, isChanged, reading: plan.reading };
   }
 
-  /** Adds messages to the plan that were delivered or deferred before and are available again. */
+  /** Selects messages for leasing that were delivered or deferred before and are available again. */
   #again(queue: Queue, topic: Topic, limit: number, plan: Plan): void {
     const nowMs = this.#replica.writes.entryMs;
     const { queueLooksMax, queuePostponedMs } = this.#tuning;
@@ -100,7 +100,7 @@ export class HandOut {
       if (ready.length === 0) return;
       for (const message of ready) {
         looks += 1;
-        // Until the entry is applied, the queue must not find this message again.
+        // Hide the message from other lease requests until its change is applied.
         queue.messages.postpone(message, nowMs + queuePostponedMs);
         if (this.#changes.isBusy(queue, message)) continue;
         if (message.offset < (topic.startOffset[message.partition] ?? 0)) plan.lost.push(message);
@@ -113,7 +113,7 @@ export class HandOut {
     }
   }
 
-  /** Adds a partition's new messages, which the queue has not read yet, to the plan. */
+  /** Selects messages for leasing from a partition's records that the queue has not read yet. */
   #first(queue: Queue, topic: Topic, partition: number, limit: number, plan: Plan): void {
     const { queueMessagesMax, queueLooksMax } = this.#tuning;
     const room = this.#changes.roomFor(queue, queueMessagesMax);
@@ -121,7 +121,7 @@ export class HandOut {
     const { nextOffset } = this.#changes.positionOf(queue, partition);
     const endOffset = topic.nextOffset[partition] ?? 0;
     let offset = Math.max(nextOffset, topic.startOffset[partition] ?? 0);
-    /** Keys of messages that this plan adds. */
+    /** Key hashes of the new messages selected so far, for queues that are ordered by key. */
     const keys = new Set<number>();
     while (offset < endOffset && plan.leased < limit && plan.decided.length < queueLooksMax) {
       if (plan.decided.length >= room) break;

@@ -17,9 +17,9 @@ interface Position {
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
   readonly #replica: Replica;
-  /** Messages that entries in flight change. New ones are not here: nobody can change them before the entry is applied. */
+  /** Queue messages with an unapplied change. New messages are not listed: nobody can change them before they are applied. */
   readonly #messages = new Pending<true>();
-  /** Tracks, as its total weight, the number of messages that unapplied entries add to queues. */
+  /** Counts the messages that unapplied log entries add to work queues. */
   readonly #added = new Pending<true>();
   /** Keys of new messages in flight, for queues that are ordered by key. */
   readonly #keys = new Pending<true>();
@@ -78,7 +78,7 @@ export class QueueChanges {
     else if (keyHash !== 0) this.#keys.set(nameOf(queue, partition, keyHash), true, openIndex);
   }
 
-  /** Counts new messages in the open entry. */
+  /** Counts messages that the log entry being built adds to a queue, towards the limit of unsettled messages. */
   added(count: number): void {
     this.#added.set("", true, this.#replica.writes.openIndex, count);
   }

@@ -76,7 +76,7 @@ export interface QueueStatus {
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
 }
 
-/** A message with its queue. */
+/** An unsettled message, and the work queue that it belongs to. */
 export interface HeldInQueue {
   readonly queue: Queue;
   readonly message: HeldMessage;
@@ -96,7 +96,7 @@ interface Line {
   unwatch: (() => void) | undefined;
 }
 
-/** The methods that the HTTP API calls. */
+/** The work queue methods that the HTTP API calls. */
 export type QueueApi = Pick<
   Queues,
   "set" | "delete" | "show" | "backlogs" | "statuses" | "unsettled" | "lease" | "settle" | "resend"
@@ -272,7 +272,7 @@ export class Queues {
     return { leased, leave };
   }
 
-  /** Gives messages to the workers in line, in order, as long as there are any. */
+  /** Leases available messages to a queue's waiting workers, in FIFO order. */
   #serve(queueId: number): void {
     const line = this.#lines.get(queueId);
     if (line === undefined) return;
@@ -438,7 +438,7 @@ export class Queues {
     };
   }
 
-  /** Number of records that the queue has not looked at. */
+  /** Number of the topic's records that the work queue has not read yet. */
   #unseenOf(queue: Queue): number {
     const topic = this.#replica.state.byId(queue.topicId);
     let unseen = 0;

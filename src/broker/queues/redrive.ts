@@ -61,7 +61,7 @@ export class Redrive {
       });
   }
 
-  /** Sends the next record of a partition, then those after it and those of the later partitions. */
+  /** Redrives the remaining dead letters of one partition, one by one, and then those of the later partitions. */
   #partition(
     request: RedriveRequest,
     from: Topic,
@@ -92,9 +92,9 @@ export class Redrive {
     });
   }
 
-  /** Writes a record to the topic that it came from. The open entry then has space for `#pass`. */
+  /** Copies a dead letter to its original topic, and reserves space in the same log entry for committing its offset. */
   #copy({ key, value, headers }: StoredRecord, topic: Topic, origin: number): void {
-    // A new topic may have the same name, and fewer partitions.
+    // The original topic may have been deleted and recreated with fewer partitions.
     const partition = origin < topic.partitions ? origin : undefined;
     const kept = headers.filter(([name]) => !ORIGIN_HEADERS.includes(name));
     const record = { key, value, headers: kept.length === 0 ? undefined : encodeHeaders(kept) };

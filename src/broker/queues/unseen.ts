@@ -84,7 +84,7 @@ export class UnseenRecords {
           records.push(describe(cursor, queue, timestampMs + cursor.timestampDelta));
     }
     this.#stretches.set(name, { from, records });
-    // An empty batch means that the record was deleted a moment ago. The queue notices that when it hands it out.
+    // An empty batch means that the record was just deleted. The queue detects the deletion when it delivers the message.
     return records[0] ?? PLAIN;
   }
 
@@ -109,7 +109,7 @@ function describe(cursor: RecordCursor, { settings }: Queue, appendedMs: number)
     delayMs === undefined
       ? (numberHeader(bytes, headersStart, headersEnd, NOT_BEFORE) ?? 0)
       : appendedMs + delayMs;
-  // 0 stands for a record without a key.
+  // The key hash 0 is reserved for records without a key.
   const keyHash = isKeyed ? hash32(bytes.subarray(keyStart, keyEnd)) || 1 : 0;
   return { keyHash, notBeforeMs };
 }

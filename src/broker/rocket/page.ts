@@ -32,7 +32,7 @@ export class RocketPage {
   end = 0;
   /** Append time of the newest record. */
   lastTimestampMs = 0;
-  /** The next page of the same partition, newer. */
+  /** The next newer memory page of the same partition. */
   newer: RocketPage | undefined;
   /** Neighbours in the list of all pages, the oldest first. */
   before: RocketPage | undefined;
@@ -98,7 +98,7 @@ export class RocketPage {
     const shift = delta === 0 ? 0 : varintSize(delta);
     this.end = putRecord(this.bytes, at + shift, key, headers, source, from, to);
     if (shift > 0) {
-      // The record was written with a gap before it: its flags move to the front, and its time follows them.
+      // Insert the timestamp delta: move the record's flags byte into the gap left before the record, then write the delta.
       this.bytes[at] = (this.bytes[at + shift] as number) | RECORD_HAS_DELTA;
       putVarint(this.bytes, at + 1, delta);
     }

@@ -20,7 +20,7 @@ export const ROCKET_LIMITS: RocketLimits = {
   partitionBytesMax: 64 << 20,
 };
 
-/** The records of one partition. */
+/** The in-memory records of one partition of a rocket topic. */
 export class RocketPartition {
   readonly key: number;
   nextOffset: number;
@@ -242,7 +242,7 @@ export class RocketRing {
   ): RecordSlice[] {
     const slices: RecordSlice[] = [];
     const { newest } = partition;
-    // Most readers read near the end.
+    // Most consumers read recent records, so try the partition's newest page first.
     const isNear = newest !== undefined && newest.firstOffset <= offset;
     let page = isNear ? newest : partition.oldest;
     let records = 0;

@@ -24,7 +24,7 @@ interface Lane {
   /** End of the reserved block of offsets, exclusive: this leader may assign only lower offsets. */
   reservedEnd: number;
   isReserving: boolean;
-  /** Requests that wait for a reserved block, oldest first. */
+  /** Produce requests that wait until the leader has reserved more offsets, oldest first. */
   readonly waiting: { readonly waiter: number; readonly request: ProduceRequest }[];
 }
 
@@ -149,7 +149,7 @@ export class RocketTopics {
     replica.callbacks.add(
       replica.writes.openIndex,
       () => this.#reserved(lane, reservedEnd),
-      // On failure there is nothing to do here: `drop` answers the waiting requests.
+      // If the offset reservation fails, this node has lost leadership, and `drop` answers the waiting requests.
       () => undefined,
     );
   }

@@ -11,13 +11,13 @@ import { decodePathText } from "./schemas/parameters.ts";
 import type { HttpServices } from "./services.ts";
 import { pathOf } from "./target.ts";
 
-/** A path, split into segments, with its routes by method. */
+/** A route path, split into segments, with its routes by HTTP method. */
 interface Place {
   readonly segments: readonly string[];
   readonly routes: ReadonlyMap<string, Route>;
 }
 
-/** All paths. `:name` matches one segment with any content; `*` at the end matches one or more segments. */
+/** The paths of all routes. `:name` matches any one segment; `*` at the end matches one or more segments. */
 class RouteTable {
   readonly #places: readonly Place[];
 

@@ -43,7 +43,7 @@ export class Grant {
     return scope.isExact ? topic === scope.prefix : topic.startsWith(scope.prefix);
   }
 
-  /** Adds the scope of the token to a name, so that tokens with other scopes cannot use the same name. */
+  /** Prefixes an idempotency key with the token's topic scope, so that the keys of different scopes do not collide. */
   ownKey(name: string): string {
     return this.#scope === undefined ? name : `${this.#scope.prefix}\0${name}`;
   }
@@ -124,7 +124,7 @@ export class Authority {
    */
   readonly #byHash = new Map<number, KnownHeader>();
   readonly #digests: { readonly digest: Buffer; readonly grant: Grant }[] = [];
-  /** Permissions by the complete configuration of their token. */
+  /** The permissions of each token, keyed by the token together with its scope and rate limit. */
   readonly #grants = new Map<string, Grant>();
   /** Whether some tokens have a rate limit. */
   readonly hasLimits: boolean;
@@ -133,7 +133,7 @@ export class Authority {
   /** Signed tokens that were verified before. */
   readonly #signed = new Map<string, { readonly grant: Grant; readonly expiresMs: number }>();
 
-  /** @param former The previous tokens. A token that stays the same keeps its used-up rate limit. */
+  /** @param former The tokens before a reload. An unchanged token keeps the state of its rate limiter. */
   constructor(tokens: readonly Token[], former?: Authority) {
     this.#tokens = tokens;
     const grants = former === undefined ? undefined : former.#grants;

@@ -59,7 +59,7 @@ export class Forwarder {
   readonly #alarms: Alarms;
   readonly #errors: ErrorReplies;
   readonly #logger: Logger;
-  /** Bodies that were read before it turned out that the leader has to answer. */
+  /** Request bodies that were already read, kept in case the request must be forwarded to the leader. */
   readonly #bodies = new WeakMap<Request, Uint8Array>();
   #authorities: readonly string[] = [];
   #readAtMs = Number.NEGATIVE_INFINITY;

@@ -49,7 +49,7 @@ const lagOf = (
   committedOffset: number,
 ): number => Math.max(0, nextOffset - Math.max(committedOffset + 1, startOffset));
 
-/** A group as replies show it. */
+/** A consumer group, in the format of HTTP replies. */
 interface ShownGroup {
   readonly topic: string;
   readonly group: string;
@@ -97,7 +97,7 @@ interface ShownQueue {
   readonly lag: number;
 }
 
-/** The first group after a name, in byte order; undefined when there is none. */
+/** The first consumer group whose name sorts after the given name, in byte order; undefined when there is none. */
 function nextGroup(
   broker: BrokerApi,
   topicId: number,
@@ -111,7 +111,7 @@ function nextGroup(
 const inByteOrder = (left: string, right: string): number =>
   Buffer.compare(encodeText(left), encodeText(right));
 
-/** A group in a list. */
+/** A consumer group or work queue in the listing of all groups. */
 interface ListedGroup {
   readonly topic: TopicView;
   readonly group: string;
@@ -119,7 +119,7 @@ interface ListedGroup {
   readonly queueLag?: number;
 }
 
-/** The groups of a topic after a name, sorted. */
+/** The consumer groups of a topic whose names sort after the given name, in order. */
 function* groupsAfter(
   broker: BrokerApi,
   name: string,
@@ -129,7 +129,7 @@ function* groupsAfter(
     .filter(({ group }) => after === undefined || inByteOrder(group, after) > 0)
     .sort((left, right) => inByteOrder(left.group, right.group));
   for (let last = after; ; ) {
-    // The topic may have been deleted since the last group.
+    // The topic may have been deleted since the previous group was listed.
     const topic = broker.topic(name);
     if (topic === undefined) return;
     const group = nextGroup(broker, topic.id, last);

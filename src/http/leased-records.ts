@@ -10,7 +10,7 @@ import { bytesReply } from "./replies.ts";
 import type { Outcome } from "./route.ts";
 import type { HttpServices } from "./services.ts";
 
-/** The records of one reply. */
+/** Builds the JSON reply to a work queue's lease request from the records of the leased messages. */
 export class LeasedRecords {
   readonly #broker: BrokerApi;
   readonly #topicId: number;
@@ -79,7 +79,7 @@ export class LeasedRecords {
     this.#bytes += this.#cursor.valueEnd - this.#cursor.valueStart;
   }
 
-  /** Ends the reply. */
+  /** Completes the JSON of the leased messages, and returns it as the HTTP reply. */
   finish(services: HttpServices): Outcome {
     const writer = this.#writer;
     writer.text(`],"count":${this.#count}}\n`);

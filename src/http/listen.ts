@@ -20,7 +20,7 @@ export interface ServedTls {
   readonly key: string;
 }
 
-/** Where a node listens. */
+/** The address on which a node's HTTP server listens. */
 export interface Listening {
   readonly port: number;
   readonly url: string;

@@ -20,11 +20,11 @@ export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
 
 /** The source of a live stream's data: a tail of a topic or a watch of keys. */
 export interface StreamSource {
-  /** Sent first when there is nothing else yet, because a client gets the headers only with the first bytes. */
+  /** The bytes that open a stream without data yet: a client gets the HTTP headers only with the first body bytes. */
   readonly hello: Uint8Array;
   /** Returns the next chunk. Each call scans a limited number of records, because the client may have disconnected. */
   next(): Promise<NextPiece>;
-  /** Milliseconds without a piece after which the stream sends a keep-alive. */
+  /** Milliseconds without data after which the stream sends a keep-alive. */
   readonly keepAliveMs: number;
   /** Returns the bytes of a keep-alive message. */
   keepAlive(): Uint8Array;
@@ -42,7 +42,7 @@ export function openStream(services: Services, source: StreamSource): ReadableSt
   const stream = new LiveStream(services, source);
   return new ReadableStream<Uint8Array>(
     { pull: (controller) => stream.pull(controller), cancel: () => stream.close() },
-    // Read nothing ahead: each piece is built when the last one was sent.
+    // No read-ahead: each chunk is built only after the previous one was sent.
     { highWaterMark: 0 },
   );
 }

@@ -32,7 +32,7 @@ const TAGS: Readonly<Record<RouteDoc["tag"], string>> = {
   docs: "This documentation",
 };
 
-/** Schemas that are parts of several others. */
+/** Schemas that several request or reply schemas share, by their name in the OpenAPI document. */
 const PARTS = {
   Message: RecordReply,
   Topic: TopicFacts,
@@ -46,7 +46,7 @@ const PARTS = {
 class NamedSchemas {
   readonly #names = new Map<v.GenericSchema, string>();
 
-  /** Names the bodies and replies of routes by their operations. */
+  /** Names the request and reply schemas of each route after its OpenAPI operation id. */
   constructor(routes: readonly RouteDoc[]) {
     const add = (name: string, schema: v.GenericSchema): void => {
       if (!this.#names.has(schema)) this.#names.set(schema, name);
@@ -112,7 +112,10 @@ function parametersOf(place: "path" | "query", schema: ParameterSchema | undefin
   });
 }
 
-/** Any bytes are accepted. Listed as JSON first, Swagger UI shows a text field, and generated clients send objects as JSON. */
+/**
+ * A request body of arbitrary bytes. JSON is listed first, so that Swagger UI shows a text field
+ * and generated clients send objects as JSON.
+ */
 const ANY_BYTES = {
   "application/json": { schema: {}, example: { item: "widget" } },
   "text/plain": { schema: { type: "string" } },
@@ -149,7 +152,7 @@ const CONTENT_ENCODING: HeaderDoc = {
   schema: { type: "string", enum: PACKINGS },
 };
 
-/** The `detail` of a route, which is all that the plugin reads. */
+/** Describes a route as an OpenAPI operation: the `detail` object that Elysia's OpenAPI plugin reads. */
 function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknown> {
   const others = Object.entries(route.otherReplies ?? {}).map(([status, schema]) => [
     status,
@@ -185,13 +188,13 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
 
 const errorContent = { "application/json": { schema: { $ref: "#/components/schemas/Error" } } };
 
-/** Generates the text of the document. */
+/** Generates the OpenAPI document as JSON text. */
 export async function openApiText(version: string, routes: readonly RouteDoc[]): Promise<string> {
   const schemas = new NamedSchemas(routes);
   const plugin = swagger({
     provider: "swagger-ui",
     path: "/ui",
-    // Must differ from the path of the served document, which is a route of its own in the document.
+    // The plugin's own path must differ from the node's route for the OpenAPI document, which is documented too.
     specPath: "/document",
     excludeStaticFile: false,
     documentation: {

@@ -16,32 +16,32 @@ export class PieceReply {
   readonly #hasErrorLine: boolean;
   readonly #outcome = Promise.withResolvers<Outcome>();
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
-  /** Resolves when the client is ready for a part. */
+  /** Resolves when the client is ready for the next chunk of the reply. */
   #ready = Promise.withResolvers<void>();
-  /** Resolves when the part that the client waits for was sent. */
+  /** Resolves when the chunk that the client waits for was sent. */
   #sent = Promise.withResolvers<void>();
   #isGone = false;
 
-  /** @param hasErrorLine Whether an error after the first part is sent as a last line. Otherwise the connection is closed. */
+  /** @param hasErrorLine Whether an error after the first chunk is sent as a last line. Otherwise the connection is closed. */
   constructor(services: HttpServices, contentType: string, hasErrorLine: boolean) {
     this.#services = services;
     this.#headers = { "content-type": contentType };
     this.#hasErrorLine = hasErrorLine;
   }
 
-  /** The reply or the refusal, once one of them is certain. */
+  /** Resolves with the HTTP response at the first chunk, or with an error that occurs before it. */
   get outcome(): Promise<Outcome> {
     return this.#outcome.promise;
   }
 
-  /** Sends a part. Resolves when the client is ready for the next one; false when it has disconnected. */
+  /** Sends a chunk of the reply. Resolves when the client is ready for the next one; false when it has disconnected. */
   async send(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<boolean> {
     if (this.#controller === undefined) this.#open(headers);
     await this.#enqueue(piece);
     return !this.#isGone;
   }
 
-  /** Sends the last part. */
+  /** Sends the last chunk and ends the reply. */
   async end(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<void> {
     if (this.#controller === undefined) {
       const reply = piecesReply(this.#services, [piece], this.#headers["content-type"] ?? "");
@@ -94,7 +94,7 @@ export class PieceReply {
     );
   }
 
-  /** Waits until the client asks for a part, and sends it. */
+  /** Waits until the client is ready for a chunk of the reply, and sends it. */
   async #enqueue(piece: Uint8Array): Promise<void> {
     const { alarms, replyMemory } = this.#services;
     const cancelStall = alarms.after(limits.STREAM_STALL_MS, () => this.#cutOff());

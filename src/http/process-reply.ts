@@ -24,11 +24,11 @@ export function formOf({ headers }: Request): ReplyForm {
   return accept.includes("text/csv") ? "csv" : "json";
 }
 
-/** A request for a query process, and what the node knows about it. */
+/** A request for a query process, with callbacks that find the topics it reads. */
 export interface ProcessRequest
   extends Pick<Query, "request" | "details">,
     Partial<Pick<QueryHost, "tables">> {
-  /** The topic of a table or source. */
+  /** Returns the topic of the SQL table or query source with this index. */
   readonly topicOf: (source: number) => TopicView | undefined;
 }
 
@@ -37,7 +37,7 @@ export interface ProcessWork {
   readonly form: ReplyForm;
   readonly timeMsMax: number;
   readonly isLinearizable: boolean;
-  /** Prepares the request, once this node is known to be up to date. */
+  /** Builds the request for the query process. Called once this node is known to be up to date. */
   readonly open: () => Result<ProcessRequest, Refusal> | Promise<Result<ProcessRequest, Refusal>>;
 }
 

@@ -15,7 +15,7 @@ import type { HttpServices } from "./services.ts";
 /** Bytes that a row takes besides key, value and headers. */
 const ROW_BYTES = 32;
 
-/** A table of a statement. */
+/** A topic that an SQL statement reads as a table. */
 export interface Table {
   readonly topic: TopicView;
   readonly source: TableSource;
@@ -41,7 +41,7 @@ export async function findTables(
   return succeed(tables);
 }
 
-/** The entry for a table. SQL ignores the case of names. */
+/** Looks up a table name in a per-table request option, ignoring case as SQL does. */
 const entryOf = <T>(entries: Readonly<Record<string, T>> | undefined, name: string) =>
   Object.entries(entries ?? {}).find(([key]) => isSameName(key, name))?.[1];
 
@@ -98,7 +98,7 @@ async function sourceOf(
       ? { ...part, from: Math.max(part.from, part.to - share) }
       : { ...part, to: Math.min(part.to, part.from + share) },
   );
-  // If the record limit cut off a partition's older records, cut all partitions at the same time.
+  // If the record limit cut off a partition's older records, cut all partitions at the same timestamp.
   let sinceMs: number | undefined;
   for (const [i, { partition, from }] of parts.entries())
     if (from !== wanted.value[i]?.from)
@@ -113,7 +113,7 @@ async function sourceOf(
   });
 }
 
-/** The records that a request asks for, without a limit of their number. */
+/** The offset ranges that an SQL request selects in a topic, before the record limit is applied. */
 async function partsOf(
   services: HttpServices,
   topic: TopicView,
@@ -145,7 +145,7 @@ async function partsOf(
   );
 }
 
-/** The bytes of the rows of a range, if all records of its partition have the same size. */
+/** Estimates the size of an offset range as table rows, from the partition's average record size. */
 function bytesOf({ from, to, startOffset, nextOffset, bytes }: Part): number {
   const records = to - from;
   return records === 0 ? 0 : records * (bytes / (nextOffset - startOffset) + ROW_BYTES);

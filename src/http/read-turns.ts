@@ -11,12 +11,12 @@ import { limits } from "../config/mod.ts";
 export class ReadTurns {
   readonly #areWritesWaiting: () => boolean;
   readonly #waiting: (() => void)[] = [];
-  /** Milliseconds that readers have used in this pass. */
+  /** Milliseconds spent on replies to readers in the current event-loop iteration. */
   #usedMs = 0;
   #isPassCounted = false;
-  /** When a chunk was last built. */
+  /** When the last chunk of a reply to a reader was built. */
   #lastMs = 0;
-  /** Number of chunks that wait for records from disk. Several of them may be finished in one pass. */
+  /** Number of reply chunks that wait for a disk read. Several may complete in one event-loop iteration. */
   #onDisk = 0;
 
   constructor(areWritesWaiting: () => boolean) {
@@ -27,7 +27,7 @@ export class ReadTurns {
     return this.#usedMs < limits.READ_PASS_MS && this.#onDisk < limits.READS_ON_DISK_MAX;
   }
 
-  /** Builds a chunk now or in a later pass. A chunk has some 100 KiB of records. */
+  /** Builds a reply chunk, some 100 KiB of records, now or in a later event-loop iteration. */
   run<T>(make: () => T): T | Promise<Awaited<T>> {
     if (this.#waiting.length === 0 && this.#hasTime) return this.#make(make);
     this.#countPass();
@@ -55,7 +55,7 @@ export class ReadTurns {
     return made;
   }
 
-  /** Builds a chunk at once, because its records are in memory only now. Its time still counts. */
+  /** Builds a reply chunk at once, while its records are in memory. The time counts against the readers' budget. */
   count<T>(make: () => T): T {
     this.#countPass();
     const startMs = performance.now();

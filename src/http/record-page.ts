@@ -34,7 +34,7 @@ interface PageLimits {
 
 const cursor = new RecordCursor();
 
-/** A page that is being built. */
+/** Builds one page of records: the reply to a consume request. */
 export class RecordPage {
   readonly parts: readonly PagePart[];
   readonly #services: HttpServices;
@@ -42,7 +42,7 @@ export class RecordPage {
   readonly #recordsMax: number;
   readonly #bytesMax: number;
   readonly #writer: RecordWriter;
-  /** Chunks that were already written, for a large page. */
+  /** The finished chunks of JSON, if the page of records is too large for one chunk. */
   readonly #pieces: Uint8Array[] = [];
   /** Counts the memory of the chunks while the page is being built. */
   #held: Held | undefined;
@@ -53,7 +53,7 @@ export class RecordPage {
   #round: PagePart[] = [];
   #recordsEach = 0;
   #bytesEach = 0;
-  /** The partition that is read now, with the values of `#count` and `#bytes` before its turn and at which its turn ends. */
+  /** The partition being read, with the page's record and byte counts at which its share starts and ends. */
   #part: PagePart | undefined;
   #countBefore = 0;
   #countEnd = 0;
@@ -96,7 +96,7 @@ export class RecordPage {
     }
   }
 
-  /** Begins the turn of another partition; undefined when the page is complete. */
+  /** Selects the next partition to read and sets its share of the page; undefined when the page is complete. */
   #nextPart(): PagePart | undefined {
     const recordsLeft = this.#recordsMax - this.#count;
     const bytesLeft = this.#bytesMax - this.#bytes;

@@ -20,7 +20,7 @@ function takeSpare(): Uint8Array {
   return memory;
 }
 
-/** Space for all parts of a record except key, value and headers. */
+/** Bytes reserved for the JSON of a record besides its key, value and headers. */
 const FRAME_BYTES = 256;
 
 const encoder = new TextEncoder();
@@ -77,7 +77,7 @@ export class RecordWriter {
   #partition = -1;
   #timestampMs = -1;
   #isBase64 = false;
-  /** The text between an offset and its value: the same for most records of a reply. */
+  /** The cached JSON between a record's offset and its value, which is the same for most records of a reply. */
   #middle: Uint8Array = new Uint8Array(0);
 
   /** Starts a new reply. */
@@ -114,7 +114,7 @@ export class RecordWriter {
     this.bytes[this.length++] = CLOSE;
   }
 
-  /** Continues with records of another partition. */
+  /** Sets the partition number for the records that are written next. */
   ofPartition(partition: number): this {
     if (partition !== this.#partition) this.#timestampMs = -1;
     this.#partition = partition;
@@ -136,7 +136,7 @@ export class RecordWriter {
   rawLine(cursor: RecordCursor): void {
     const { bytes: source, valueStart, valueEnd } = cursor;
     this.#ensure(valueEnd - valueStart + 1);
-    // A loop is faster for short values, a call for long ones.
+    // Copy short values byte by byte: a native copy is faster only for long ones.
     if (valueEnd - valueStart <= 64) {
       const target = this.bytes;
       let at = this.length;

@@ -3,7 +3,7 @@
 import { decodeText } from "../lib/bytes.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
 
-/** All JSON replies share this object, which is faster than creating one for each. */
+/** The headers of a JSON reply. Sharing one object is faster than creating one per reply. */
 export const JSON_HEADERS = { headers: new Headers({ "content-type": "application/json" }) };
 
 /**
@@ -201,7 +201,7 @@ export function transactionReply(
   }));
   const keys = kv.map(({ namespace, key, value }, i) => {
     const now = cas[i] ?? 0;
-    // Encode the namespace as in requests.
+    // Percent-encode `%` and `/` in the namespace, as clients do in `namespace/key`.
     const place = namespace.replace(/[%/]/g, encodeURIComponent);
     const shown = { key: `${place}/${decodeText(key)}`, cas: now };
     return value === undefined ? { ...shown, deleted: now > 0 } : shown;

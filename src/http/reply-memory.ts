@@ -30,7 +30,7 @@ export class ReplyMemory {
   /** Ordered by the time of the last read: the most inactive client comes first. */
   readonly #holders = new Set<Holder>();
   #waiting: (() => void)[] = [];
-  /** Cancels the next check for the waiting replies. */
+  /** Cancels the timer that checks whether waiting replies can get memory. */
   #cancelLook: (() => void) | undefined;
   bytes = 0;
   /** Number of clients that were disconnected because they read nothing for too long. */
@@ -60,7 +60,7 @@ export class ReplyMemory {
     });
   }
 
-  /** Checked regularly, because a client may become inactive long enough to be disconnected without any other event. */
+  /** Runs on a timer while replies wait for memory: no event signals that a stalled client can be disconnected. */
   readonly #look = (): void => {
     this.#cancelLook = undefined;
     this.#wake();

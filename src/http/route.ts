@@ -64,7 +64,7 @@ export interface RouteDoc {
   readonly reply: GenericSchema | string;
   /** Other content types that a client can request with `Accept`. */
   readonly otherForms?: readonly string[];
-  /** Replies with another schema, by status. */
+  /** Schemas of replies that differ from the route's usual reply, by HTTP status. */
   readonly otherReplies?: Readonly<Record<number, GenericSchema>>;
 }
 
@@ -74,7 +74,7 @@ export const isWrite = (doc: RouteDoc): boolean => doc.method !== "GET" && doc.i
 /** Path parameters, as Elysia decodes them. */
 export type Params = Readonly<Record<string, string>>;
 
-/** A route that can be registered. */
+/** An HTTP route: its OpenAPI description and the function that serves its requests. */
 export interface Route extends RouteDoc {
   serve(request: Request, params: Params): Response | Promise<Response>;
 }
@@ -89,7 +89,7 @@ export interface Call {
   readonly gate: () => Refusal | undefined;
 }
 
-/** The result of a handler. */
+/** The result of a route handler: an HTTP response, or the reason why the request is refused. */
 export type Outcome = Result<Response, Refusal>;
 
 /** Handles one request. It returns a reply or a refusal, and never rejects for a reason that a client can cause. */
@@ -159,7 +159,7 @@ export function failed(
   route: string,
   error: unknown,
 ): Refusal {
-  // The code that found the damage has already logged it.
+  // Damaged records are not logged here: the code that detected the damage has logged it.
   if (error instanceof DamagedRecords) return damageRefusal(error);
   services.logger.error("request_failed", {
     route,
@@ -245,7 +245,7 @@ export function guarded(services: HttpServices, doc: RouteDoc, handler: Handler)
   return { ...doc, serve };
 }
 
-/** How to read a JSON body. */
+/** Options for reading the JSON body of a request. */
 interface JsonOptions {
   /** Parses the text. Throws when it is not JSON. */
   readonly parse?: (text: string) => unknown;

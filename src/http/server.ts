@@ -26,7 +26,7 @@ import { HttpThreads } from "./threads/http-threads.ts";
 import { Waiters } from "./waiters.ts";
 import { WriteDeadlines } from "./write-deadlines.ts";
 
-/** The dependencies that the server gets at start. */
+/** The broker and the metrics that the HTTP server serves. */
 export interface HttpBackend {
   readonly broker: BrokerApi;
   /** The text of `/metrics`. */
@@ -43,7 +43,7 @@ const STOP_WRITES_MS = limits.STOP_GRACE_MS / 2;
 
 type App = ReturnType<typeof createApp>;
 
-/** Makes the fields writable that are replaced when the backend changes. */
+/** Removes `readonly` from a type, so that the server can replace the broker and metrics that routes use. */
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 /** Serves the HTTP API of one node. */
@@ -90,7 +90,7 @@ export class HttpServer {
     readonly program: readonly string[];
     /** Finds the socket that listens on a port. Without it, connections are neither counted nor limited. */
     readonly findListener?: (port: number) => ListenerPort | undefined;
-    /** Records which request started last. */
+    /** Records which request started last, for the report of the event-loop watchdog. */
     readonly trace?: LoopTrace;
   }) {
     const sharing = {
@@ -258,7 +258,7 @@ export class HttpServer {
       if (!this.#lifecycle.isStopping) throw error;
     });
     this.#logger.info("http_threads_started", { threads: threads.size });
-    // Where the kernel cannot direct connections, this thread goes on serving its share of them.
+    // If the kernel cannot steer new connections to the HTTP threads, the main thread keeps serving some.
     if (listener.preferNew()) this.#moveClients(server, app);
   }
 
@@ -279,7 +279,7 @@ export class HttpServer {
     this.#look.unref();
   }
 
-  /** Switches the routes to another backend. The previous backend held no data. */
+  /** Switches the routes to another broker and its metrics. The previous broker held no data. */
   serve(backend: HttpBackend): void {
     const services = this.#services;
     assert(services !== undefined, "The server is already listening");

@@ -12,7 +12,7 @@ import { invalidParameter } from "./schemas/check.ts";
 import type { SourceRequest } from "./schemas/stream-source.ts";
 import type { HttpServices } from "./services.ts";
 
-/** A source with its topic; undefined when the topic does not exist yet. */
+/** The resolved input of a query or join. `topic` is undefined when the topic does not exist yet. */
 export interface OpenSource {
   readonly topic: TopicView | undefined;
   readonly source: StreamSource;

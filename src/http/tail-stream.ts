@@ -13,7 +13,7 @@ import type { HttpServices } from "./services.ts";
 /** `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only the values, one per line. */
 export type TailForm = "events" | "lines" | "raw";
 
-/** What a tail reads, and how it is sent. */
+/** The parameters of a tail: the topic and partition to follow, and the output format. */
 export interface TailRequest {
   readonly name: string;
   /** The partition to follow. Undefined: all partitions. */
@@ -139,7 +139,7 @@ export class TailSource implements StreamSource {
       this.#offsets = [];
     }
     if (found?.id !== this.#topic.id) return TOPIC_DELETED;
-    // The topic is new here, or has got more partitions: they are read from their first record on.
+    // Partitions that are new to this tail, of a new or extended topic, are read from their first record on.
     for (const added of partitionsOf(found, partition).slice(this.#offsets.length))
       this.#offsets.push(services.broker.partition(found.id, added).startOffset);
     if (services.lifecycle.isStopping) return "stopping";
@@ -163,7 +163,7 @@ export class TailSource implements StreamSource {
       : broker.onRecords(this.#topic.id, partition, this.#offsets[0] ?? 0, wake);
   }
 
-  /** The next chunk of the stream, which begins with a partition; undefined when there are no records to send. */
+  /** Builds the next chunk of a tail, starting with the partition at index `part`; undefined when there are no records. */
   #piece(topic: TopicView, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
     return this.#fill(topic, writer, part);
@@ -214,7 +214,7 @@ export class TailSource implements StreamSource {
     part: number,
   ): number | undefined {
     const before = this.#offsets[part] as number;
-    // The next chunk begins with another partition.
+    // Round robin: the next chunk starts with the following partition.
     this.#turn = (part + 1) % this.#offsets.length;
     // Records were deleted before the client read them: the next check ends the stream instead of skipping them silently.
     if (before < batch.startOffset) return undefined;

@@ -20,7 +20,7 @@ const SYNCED_LATER = 2;
 
 /** Bits in the id of a waiting write. The broker stores 31 bits: the remaining ones identify the thread. */
 export const WAITER_BITS = 28;
-// The number of a waiter consists of the slot, and of a generation that changes when an abandoned slot is reused.
+// The id of a waiting write consists of its table slot and a generation, which changes when an abandoned slot is reused.
 const SLOT_BITS = 17;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
 const LIFE_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
@@ -32,7 +32,7 @@ export const slotOf = (waiter: number): number => waiter & SLOT_MASK;
 
 type Resolve = (reply: Response) => void;
 
-// `new Promise` calls its function at once, so this one can pass out the resolver without a closure per request.
+// Captures the `resolve` of a new promise. `new Promise` calls `handOut` at once, so no closure per request is needed.
 let handedOut: Resolve = () => undefined;
 const handOut = (resolve: Resolve): void => {
   handedOut = resolve;
@@ -41,7 +41,7 @@ const handOut = (resolve: Resolve): void => {
 /** The table of waiting writes, with one slot each. The broker reports completions to it. */
 export class Waiters implements ProduceSink {
   submittedMs = 0;
-  /** How many writes may wait here. */
+  /** Maximum number of writes that may wait in this table. */
   readonly waitersMax: number;
   readonly #admission: Admission;
   readonly #alarms: Alarms;
@@ -95,7 +95,7 @@ export class Waiters implements ProduceSink {
     return this.#open;
   }
 
-  /** Whether another request can wait. */
+  /** Whether the table has room for another waiting write. */
   get hasRoom(): boolean {
     return this.#open < this.waitersMax;
   }
@@ -135,8 +135,8 @@ export class Waiters implements ProduceSink {
   }
 
   /**
-   * Returns a new slot or, if the table is full, the slot abandoned first. Its new number makes the broker's late
-   * completion invalid.
+   * Returns a new slot for a waiting write. If the table is full, reuses the oldest slot whose client has timed out.
+   * A reused slot gets a new generation, so the broker's late completion of the old write is ignored.
    */
   #another(): number {
     const slot = this.#resolves.length;
@@ -173,7 +173,7 @@ export class Waiters implements ProduceSink {
     this.#deadlines[slot] = 0;
   }
 
-  /** Adds reserved bytes to the slot, which will release them. */
+  /** Hands reserved request-body memory over to a waiting write, which releases it when it ends. */
   hold(slot: number, reserved: number): void {
     this.#reserved[slot] = (this.#reserved[slot] as number) + reserved;
   }
@@ -183,7 +183,7 @@ export class Waiters implements ProduceSink {
     this.#notes[slot] = fields;
   }
 
-  /** Sets the form of the reply. With timing, this also marks the end of parsing. */
+  /** Sets the function that builds a write's reply. If the client asked for timing, also records when parsing ended. */
   mark(slot: number, maker: ReplyMaker, hasTiming: boolean): void {
     this.#makers[slot] = maker;
     this.#hasTiming[slot] = hasTiming;
@@ -201,18 +201,18 @@ export class Waiters implements ProduceSink {
     return slot | ((this.#lives[slot] as number) << SLOT_BITS);
   }
 
-  /** Marks the time at which the broker has copied the request. It may already have completed it. */
+  /** Records when the broker copied a write, for the reply's timing fields. The write may be complete already. */
   copied(slot: number): void {
     if (this.#hasTiming[slot] === true) this.#takenNs[slot] = Bun.nanoseconds();
   }
 
-  /** Ends a slot that the broker will not complete. */
+  /** Frees the slot of a waiting write that the broker will not complete. */
   close(slot: number, reply: Response): void {
     this.#answer(slot, reply);
     this.#release(slot);
   }
 
-  /** Ends a slot that the broker will not complete, and answers its client with a refusal. */
+  /** Frees the slot of a waiting write that the broker will not complete, and sends its client an error. */
   refuse(slot: number, refusal: Refusal): void {
     this.close(slot, this.#errors.reply(refusal, this.#requests[slot]));
   }
@@ -305,7 +305,7 @@ export class Waiters implements ProduceSink {
     const parsed = this.#parsedNs[slot] as number;
     // The broker completed the request within the call: count all remaining time as `produce_us`.
     const taken = (this.#takenNs[slot] as number) || now;
-    // A request that needed no write of its own may have waited for an earlier one.
+    // Clamp the submit time: a request that needed no disk write of its own may have waited for an earlier one.
     const submitted = Math.min(Math.max(this.submittedMs * 1e6, taken), now);
     const micros = (from: number, to: number): number =>
       Math.max(0, Math.round((to - from) / 1000));

@@ -12,11 +12,11 @@ export const notConfirmed = (): Refusal =>
     outcome: "unknown",
   });
 
-/** Ends waits that take too long. */
+/** Times out writes that are not committed in time. */
 export class WriteDeadlines {
   readonly #alarms: Alarms;
   readonly #timeoutMs: number;
-  /** One function per wait, which ends it. */
+  /** One callback per waiting write, which makes it time out. */
   readonly #waits = new Set<() => void>();
 
   /** @param timeoutMs The default timeout of a write. */
@@ -59,7 +59,7 @@ export class WriteDeadlines {
     return promise;
   }
 
-  /** Ends all waits now, because the node is stopping. */
+  /** Times out all waiting writes now, because the node is stopping. */
   endAll(): void {
     for (const giveUp of [...this.#waits]) giveUp();
   }

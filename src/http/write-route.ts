@@ -20,11 +20,11 @@ export interface WriteCall {
   readonly body: Uint8Array;
   /** The permissions of the token; undefined only before admission. */
   readonly grant: Grant | undefined;
-  /** Runs `take` again, for a handler that had to wait for another operation. */
+  /** Runs the route's handler on this request again, after the handler had to wait for another operation. */
   readonly again: () => void;
 }
 
-/** The part of a write that differs by route. */
+/** The route-specific part of handling a write request. */
 export interface WriteHandler {
   readonly bodyBytesMax: number;
   /** Name of the body for the error message when it is too large. */
@@ -38,7 +38,7 @@ export interface WriteHandler {
   take(slot: number, call: WriteCall): Refusal | "later" | undefined;
 }
 
-/** Creates the route. */
+/** Creates a write route from its OpenAPI description and its handler. */
 export function writeRoute(services: WriteServices, doc: RouteDoc, handler: WriteHandler): Route {
   const writes = new Writes(services, services.stats.route(doc.method, doc.path), handler);
   return { ...doc, serve: (request, params) => writes.serve(request, params) };

@@ -69,7 +69,7 @@ interface ShownHash {
   readonly hash: string;
 }
 
-/** Hashes the state in steps, scheduled like the reads of other clients. */
+/** Hashes the node's replicated state in small steps, which are scheduled like consumers' reads. */
 async function makeHash({ broker, reading }: HttpServices): Promise<ShownHash> {
   const { appliedIndex, logChecksum, hash } = broker.beginStateHash();
   try {
@@ -83,8 +83,8 @@ async function makeHash({ broker, reading }: HttpServices): Promise<ShownHash> {
 }
 
 /**
- * Computes one hash at a time. All requests that arrive meanwhile share the next one, so it includes every write that they
- * made before.
+ * Computes one state hash at a time. Requests that arrive meanwhile share the next hash,
+ * so the result includes every write that their clients made before.
  */
 function sharedHash(services: HttpServices): () => Promise<ShownHash> {
   let running: Promise<ShownHash> | undefined;

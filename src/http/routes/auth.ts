@@ -24,7 +24,7 @@ const DOC: RouteDoc = {
   reply: TokenReply,
 };
 
-/** The route for tokens. */
+/** The route that issues short-lived tokens. */
 export const authRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, DOC, (call) =>
     withJson(services, call, TokenBody, (body) => {

@@ -22,7 +22,7 @@ const MEMBERSHIP: RouteDoc = {
   reply: MembershipReply,
 };
 
-/** The common part of the routes that change the cluster. */
+/** Builds the OpenAPI description of a route that changes the cluster. */
 const change = (
   action: string,
   rest: Pick<RouteDoc, "id" | "summary" | "description" | "body" | "reply">,
@@ -152,7 +152,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
   ),
 ];
 
-/** Handles a change that names one node. */
+/** Creates the handler of a cluster change whose request body names one node. */
 const changeOf =
   (services: HttpServices, handle: (nodeId: string) => ReturnType<Handler>): Handler =>
   (call) =>

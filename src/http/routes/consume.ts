@@ -73,14 +73,14 @@ type Query = InferOutput<typeof ConsumeQuery> & {
   readonly offsets?: ReadonlyMap<number, number> | undefined;
 };
 
-/** A request that may wait for records. */
+/** A consume request, which may wait for records as a long poll. */
 interface Poll {
   readonly call: Call;
   readonly path: Path;
   readonly query: Query;
-  /** When the wait ends, as `performance.now()`. */
+  /** The deadline of the long poll, as `performance.now()`. */
   readonly endMs: number;
-  /** Number of records that end the wait. */
+  /** Number of available records at which the long poll returns. */
   readonly wantedRecords: number;
   /** When the long poll ends even with too few records (`linger_ms`). Set when the first record is available. */
   lingerEndMs: number | undefined;
@@ -113,7 +113,7 @@ function consume(
     .then((confirmed) => (confirmed.ok ? begin(services, poll) : confirmed));
 }
 
-/** Finds the first records of a request with `since`, then looks for records. */
+/** Starts a consume request. If it has `since`, first converts that time to offsets. */
 function begin(services: HttpServices, poll: Poll): Outcome | Promise<Outcome> {
   const { call, path, query } = poll;
   const since = sinceOf(services, query);
@@ -159,7 +159,7 @@ function look(
     const offset = offsets[i] ?? -1;
     if (query.strict === true && offset >= 0 && offset < startOffset)
       return fail(offsetRemoved(offset, startOffset));
-    // Records before the first readable one are deleted, with or without `strict`.
+    // Do not count deleted records, below the partition's start offset, as available. This also holds with `strict`.
     const from = Math.max(offset, startOffset);
     available += Math.max(0, nextOffset - from);
     parts.push({ partition, nextOffset: from, endOffset: nextOffset });
@@ -207,13 +207,13 @@ function waitForMore(
   return wait(services, poll, wanted, untilMs, (wake) => {
     if (poll.path.partition === undefined || only === undefined)
       return broker.onAnyRecord(topicId, wake);
-    // With `linger_ms` the first record starts another time limit.
+    // With `linger_ms`, wake at the first record, because its arrival starts the linger timeout.
     const more = available === 0 && lingerMs !== undefined ? 1 : wantedRecords;
     return broker.onRecords(topicId, only.partition, only.nextOffset + more - 1, wake);
   });
 }
 
-/** Waits and looks again; undefined when the wait is over. */
+/** Waits for new records, then retries the consume request; undefined when the long poll is over. */
 function wait(
   services: HttpServices,
   poll: Poll,

@@ -52,7 +52,7 @@ const CONSOLE_HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
   "x-content-type-options": "nosniff",
-  // A page must not show the console of another version after an upgrade.
+  // Browsers must not show a cached console of the old version after an upgrade.
   "cache-control": "no-cache",
 };
 
@@ -136,7 +136,7 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
     [
       {
         ...doc("/", "about", "Open the console, or name this program and its documentation", About),
-        // The page has no data of the node: it asks for a token first.
+        // The console's page is public: it contains no data of the node, and asks the user for a token.
         access: "open",
         description:
           "A browser gets the console: a page that shows the cluster, topics, messages, groups and keys. Other clients get JSON.",

@@ -59,7 +59,7 @@ class Eraser implements WriteHandler {
     const query = checkQuery(DeleteKeysQuery, request.url);
     if (!query.ok) return query.error;
     const { prefix, all = false, timeout_ms: timeoutMs } = query.value;
-    // An empty variable in a script must not delete the whole namespace.
+    // Require either `prefix` or `all`: an empty variable in a script must not delete the whole namespace.
     if ((prefix === undefined) !== all) return WHICH;
     const { config, waiters } = this.#services;
     const { namespace } = path.value;
@@ -89,7 +89,7 @@ class Eraser implements WriteHandler {
     { ack, timeout_ms: timeoutMs, timing = false }: Asked,
   ): void {
     const { broker, waiters } = this.#services;
-    // If the search took too long, the client has already been answered, and nothing may be deleted.
+    // If the request timed out while its keys were listed, the client already has an error: delete nothing.
     const found = waiters.isWaiting(slot) ? page : fail(refuse("timeout"));
     if (!found.ok) {
       waiters.refuse(slot, found.error);

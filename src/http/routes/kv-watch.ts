@@ -103,7 +103,7 @@ class Watch implements StreamSource {
   /** Set after the initial listing of keys: the last batch that was applied while the listing ran. */
   #readyIndex: number | undefined;
 
-  /** @param nextIndex The first batch; undefined: first all keys that exist now. */
+  /** @param nextIndex The log index at which the watch starts; undefined: send all existing keys first. */
   constructor(services: HttpServices, asked: WatchRequest, nextIndex: number | undefined) {
     this.#services = services;
     this.#asked = asked;
@@ -146,7 +146,7 @@ class Watch implements StreamSource {
     return hasMore ? "look again" : undefined;
   }
 
-  /** The next keys that exist now, as events; undefined when they cannot be read. */
+  /** The next page of the watch's initial key listing, as events; undefined when the keys cannot be read. */
   async #keysAfter(after: Uint8Array): Promise<Uint8Array | undefined> {
     const { namespace, prefix } = this.#asked;
     const query = { prefix, limit: limits.KEY_LIST_MAX, values: true };
@@ -176,7 +176,7 @@ class Watch implements StreamSource {
     return `event: ready\nid: ${batch}\ndata: {"batch_id":${batch}}\n\n`;
   }
 
-  /** @param end Text that follows the changes. */
+  /** Formats key changes as server-sent events. @param end Text to append after the events. */
   #pieceOf(changes: readonly KeyChange[], end: string): Uint8Array {
     const { prefix } = this.#asked;
     const shown = changes.filter(

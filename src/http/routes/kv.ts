@@ -270,7 +270,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { watch, from, prefix = NO_VALUE } = query.value;
   if (watch === true) return watchKeys(services, call.request, { namespace, prefix, from });
   return confirmed(services, query.value, async () => {
-    // The listing may or may not include changes after this batch.
+    // The listing includes all changes up to this batch id, and may include later ones.
     const batchId = services.broker.appliedBatchId;
     const page = await pageOfKeys(services, namespace, query.value);
     return page.ok

@@ -224,7 +224,7 @@ export class ProduceQuery {
   delayMs = -1;
   notBeforeMs = -1;
 
-  /** Resets all parameters. */
+  /** Resets the query parameters to their defaults, for the next request. */
   reset(): void {
     this.partition = -1;
     this.key = undefined;
@@ -269,7 +269,7 @@ function readBySchema(url: string, query: ProduceQuery): Refusal | undefined {
 // Any number of 15 digits is a safe integer. The schema handles longer numbers.
 const PLAIN_DIGITS_MAX = 15;
 
-/** A number of plain digits, or -1. */
+/** Parses `url[from, to)` as a decimal integer; -1 if it is empty, too long or not only digits. */
 function plainNumber(url: string, from: number, to: number): number {
   if (from === to || to - from > PLAIN_DIGITS_MAX) return -1;
   let value = 0;

@@ -207,13 +207,13 @@ function lastOffsets(
       ? succeed(() => Number(lastId) + 1)
       : fail(invalidParameter("Last-Event-ID", lastId, "must be an offset"));
   const offsets = offsetsIn(lastId);
-  // Partitions that were added since are read from their first record on.
+  // Partitions that were added after the client's last event are read from their first record on.
   return offsets === undefined
     ? fail(invalidParameter("Last-Event-ID", lastId, "must be the id of an event of this stream"))
     : succeed((at) => offsets.get(at) ?? 0);
 }
 
-/** Compares the wanted offsets with the records that exist. */
+/** Checks the requested start offsets of a tail against the offset range of each partition. */
 function findStart(
   services: HttpServices,
   call: Call,

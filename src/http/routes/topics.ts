@@ -164,7 +164,7 @@ async function listTopics(
   return largeTextReply(services, text);
 }
 
-/** A topic as JSON text, without its last brace. */
+/** Describes a topic as JSON text without the closing brace, so that the caller can append fields. */
 function describe(broker: BrokerApi, topic: TopicView): string {
   const { id, partitions } = topic;
   const ranges = Array.from({ length: partitions }, (_, partition) => {

@@ -61,7 +61,7 @@ function ruleOf({ expected }: v.BaseIssue<unknown>): string {
   return `must be ${expected}`;
 }
 
-/** Checks a parsed value. */
+/** Validates a value from a request against a schema. */
 export function check<Out>(
   schema: v.GenericSchema<unknown, Out>,
   input: unknown,

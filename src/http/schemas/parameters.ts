@@ -81,7 +81,7 @@ const decoded = (message: string) =>
     }),
   );
 
-/** Completes an optional parameter with its description. */
+/** Makes a schema an optional URL parameter, and attaches its OpenAPI description. */
 const optional = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,
@@ -91,7 +91,7 @@ const optional = <Out>(
     v.pipe(schema, v.description(description), v.metadata({ ...facts })),
   ) as unknown as Parameter<Out | undefined>;
 
-/** Completes a path parameter with its description. */
+/** Makes a schema a required path parameter, and attaches its OpenAPI description. */
 const required = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,
@@ -112,7 +112,7 @@ const integerOf = (minimum: number, maximum: number) => {
   );
 };
 
-/** Converts the number that stands for "not given" to undefined. */
+/** Converts a parameter's sentinel value for "not given", such as -1 or 0, to undefined. */
 const leftOutAs = (none: number) =>
   v.transform((value: number) => (value === none ? undefined : value));
 
@@ -276,7 +276,7 @@ export const bytes = (
   });
 };
 
-/** The rule for names, as error messages show it. */
+/** The rule for valid topic and node names, as error messages state it. */
 export const NAME_RULE = `must be 1 to ${limits.NAME_CHARS_MAX} characters of A-Z a-z 0-9 . _ - and neither . nor ..`;
 
 const NAME_PATTERN = `^[A-Za-z0-9._-]{1,${limits.NAME_CHARS_MAX}}$`;
@@ -287,7 +287,7 @@ const NAME = new RegExp(NAME_PATTERN);
  */
 export const isName = (name: string): boolean => NAME.test(name) && name !== "." && name !== "..";
 
-/** A name in the path. Elysia has decoded it; invalid encoding leaves characters that are not valid in a name. */
+/** A name, such as a topic's, in the URL path. Elysia has decoded it; bad encoding leaves characters that no name may have. */
 export const nameInPath = (description: string, example: string): v.GenericSchema<string, string> =>
   required(v.pipe(v.string(), v.check(isName, NAME_RULE)), description, {
     schema: { type: "string", pattern: NAME_PATTERN },
@@ -323,13 +323,13 @@ const LABEL_SCHEMA = { type: "string", minLength: 1, maxLength: limits.NAME_CHAR
 export const keyInPath = (description: string, example: string): v.GenericSchema<string, string> =>
   required(v.string(), description, { schema: { type: "string", minLength: 1 }, example });
 
-/** A name in the query. */
+/** Schema of a name, such as a topic's, in the query string. */
 export const nameInQuery = (description: string): Parameter<string | undefined> =>
   optional(v.pipe(decoded(NAME_RULE), v.check(isName, NAME_RULE)), description, {
     schema: { type: "string", pattern: NAME_PATTERN },
   });
 
-/** A name in a JSON body. */
+/** Schema of a topic or node name in a JSON body. */
 export const nameInBody = (description: string) =>
   v.pipe(
     v.string(NAME_RULE),

@@ -12,7 +12,7 @@ const leaseMs = (description: string) =>
 const textInBody = (description: string) =>
   v.pipe(v.string("must be a text"), v.description(description));
 
-/** Body that makes a group a work queue. */
+/** Body of a request that turns a consumer group into a work queue. */
 export const QueueBody = v.object({
   mode: v.pipe(
     v.literal("queue", "must be queue"),
@@ -100,7 +100,7 @@ export const LeaseBody = v.object({
 
 const lease = textInBody("The `lease` of the message, as it was handed out.");
 
-/** Body that settles messages. */
+/** Body of a request that settles leased messages (ack, retry, release, reject or extend). */
 export const SettleBody = v.object({
   ...place,
   ack: v.optional(v.pipe(v.array(lease), v.description("Leases of messages that are done."))),
@@ -142,7 +142,7 @@ export const SettleBody = v.object({
   ),
 });
 
-/** Body that sends dead letters back. */
+/** Body of a redrive request, which returns dead letters to their original topics. */
 export const RedriveBody = v.object({
   from: nameInBody("The dead-letter topic."),
   limit: v.optional(
@@ -168,10 +168,10 @@ const settings = {
   dead_letter: v.nullable(v.string()),
 };
 
-/** Reply to a change of a queue. */
+/** Reply to a request that creates or changes a work queue. */
 export const SetQueueReply = v.strictObject({ ok: yes, created: v.boolean(), ...settings });
 
-/** Reply with a group that is a queue. */
+/** Reply that describes one work queue. */
 export const QueueReply = v.strictObject({
   ok: yes,
   topic: v.string(),

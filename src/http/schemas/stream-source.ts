@@ -16,11 +16,11 @@ import {
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 const WORD_CHARS_MAX = 64;
 
-/** A text in a JSON body. */
+/** Schema of a string field in a JSON body. */
 export const text = (description: string) =>
   v.pipe(v.string("must be a text"), v.description(description));
 
-/** A list of texts in a JSON body. */
+/** Schema of a list of strings in a JSON body. */
 export const texts = (itemsMax: number, description: string) => {
   const message = `must be a list of at most ${itemsMax} texts`;
   return v.pipe(
@@ -30,7 +30,7 @@ export const texts = (itemsMax: number, description: string) => {
   );
 };
 
-/** One of a few words in a JSON body. The error names the nearest one. */
+/** Schema of an enum field in a JSON body. The error message suggests the most similar valid value. */
 export const oneOf = <const Word extends string>(words: readonly Word[], description: string) => {
   const rule = `must be one of ${words.join(", ")}`;
   const message = ({ input }: { readonly input: unknown }): string =>

@@ -42,7 +42,7 @@ const OPERATOR_NAMES = [
 const conditionList = (description: string) =>
   v.pipe(v.array(v.lazy(() => ConditionBody)), v.description(description));
 
-/** A condition on records. */
+/** Schema of one filter condition of a query or join. */
 export const ConditionBody: v.GenericSchema<unknown, Condition> = v.object({
   field: v.optional(text("Path of a field, or a part of the record such as `$key`.")),
   op: v.optional(oneOf(OPERATOR_NAMES, "Operator.")),
@@ -58,7 +58,7 @@ export const ConditionBody: v.GenericSchema<unknown, Condition> = v.object({
   not: v.optional(v.lazy(() => ConditionBody)),
 }) as v.GenericSchema<unknown, Condition>;
 
-/** Conditions on records. */
+/** Schema of a list of filter conditions. */
 const conditions = (description: string) =>
   v.pipe(
     v.array(ConditionBody),
@@ -178,7 +178,7 @@ export const QueryBody = v.object({
   ),
 });
 
-/** A query, as requests specify it. */
+/** The validated body of a query request. */
 export type QueryRequest = v.InferOutput<typeof QueryBody>;
 
 const JoinSource = v.object({
@@ -278,5 +278,5 @@ export const JoinBody = v.object({
   ),
 });
 
-/** A join, as requests specify it. */
+/** The validated body of a join request. */
 export type JoinRequest = v.InferOutput<typeof JoinBody>;

@@ -4,7 +4,7 @@
 import type { GenericSchema } from "valibot";
 import { nearestOf } from "../../lib/nearest.ts";
 
-/** Longer names are cut: the search for the nearest name takes time for each character. */
+/** Unknown member names are cut to this length: finding a similar name to suggest takes time per character. */
 const NAME_CHARS_MAX = 64;
 
 /** A member of a JSON body that the schema does not allow. */

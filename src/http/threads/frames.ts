@@ -186,7 +186,7 @@ const OWN_ROUTES = [
 const FIELDS_BYTES = 64;
 const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
-/** Numbers that one thread changes and all others may read at any time. */
+/** Counters and flags in shared memory. Each is written by one thread, and all others may read it at any time. */
 export class SharedNumbers {
   readonly memory: SharedArrayBuffer;
   readonly #fields: Int32Array;

@@ -190,7 +190,7 @@ export class HttpThread {
     return routes;
   }
 
-  /** Whether this thread can check a write by itself. */
+  /** Whether this HTTP thread can admit a write request itself, instead of forwarding it to the main thread. */
   #isOrdinary(request: Request): boolean {
     const { authority } = this.#services;
     return (

@@ -98,13 +98,13 @@ export class HttpThreads implements ProduceSink {
     for (const thread of this.#threads) thread.post({ kind: "tokens", tokens });
   }
 
-  /** Lets every thread listen with a new certificate, too. Resolves when all do. */
+  /** Starts a second server with the new certificate on every HTTP thread. Resolves when all of them listen. */
   async renewTls(tls: ServedTls): Promise<void> {
     const place = { port: this.#port, isShared: true, tls };
     await Promise.all(this.#threads.map((thread) => thread.listen(place)));
   }
 
-  /** Goes back to the former certificate. */
+  /** Rolls back a certificate renewal on all HTTP threads. */
   keepFormer(): void {
     for (const thread of this.#threads) thread.post({ kind: "keepFormer" });
   }

@@ -127,7 +127,7 @@ export class OutgoingRequests {
     }
   }
 
-  /** The request with this number, if it is still open. */
+  /** The forwarded request with this number; undefined once it has ended. */
   request(number: number): Request | undefined {
     return this.#open.get(number)?.request;
   }

@@ -17,7 +17,7 @@ interface KnownTopic {
   readonly state: number;
 }
 
-/** The main thread knows how many partitions a topic has, and refuses a number that is too large. */
+/** An HTTP thread does not know partition counts. It accepts any partition number, and the main thread checks it. */
 const PARTITIONS_UNKNOWN = Number.MAX_SAFE_INTEGER;
 
 const TOPIC_CHANGED = refuse("not_ready", "The topic changed while the request arrived");

@@ -54,7 +54,7 @@ export class ThreadLink {
     this.#showState = showState;
     this.#sendContinue = parts.sendContinue;
     const [toLog, toHttp] = [queueMemory(QUEUE_BYTES), queueMemory(QUEUE_BYTES)];
-    // A plain string would work when run from source, and fail in the compiled binary.
+    // The worker's path must be a URL: a plain string works when run from source, but fails in the compiled binary.
     this.#worker = new Worker(new URL("./http-worker.ts", import.meta.url).href);
     const wake = (): void => this.post(0);
     this.out = new QueueWriter(toHttp, wake);

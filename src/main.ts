@@ -351,7 +351,7 @@ async function openData(config: Config, logger: Logger) {
   return { lock, disk };
 }
 
-/** Everything that a running node has open. */
+/** The components of a running node, which shutdown must close. */
 interface RunningParts extends NodeParts {
   readonly trace: LoopTrace;
   readonly node: Node;
@@ -427,7 +427,7 @@ function openTransport(config: Config, logger: Logger): Transport {
   });
 }
 
-/** What a node needs besides its configuration. */
+/** The dependencies from which a node is created, besides its configuration. */
 interface NodeParts {
   readonly logger: Logger;
   readonly trace?: LoopTrace;

@@ -50,7 +50,7 @@ export class BackupShelf implements Disposable {
   }
 }
 
-/** A backup in an open file. */
+/** Wraps an open file descriptor as a backup that can be read at any position. */
 export const storedIn = (path: string, descriptor: number, name = THE_BACKUP): StoredBackup => ({
   name,
   bytes: attempt(`read ${path}`, () => fstatSync(descriptor).size),
@@ -60,7 +60,7 @@ export const storedIn = (path: string, descriptor: number, name = THE_BACKUP): S
 
 /** Whether a file is the backup with this creation time and checksum. False for an unreadable file. */
 function isBackup(path: string, { createdMs, checksum, bytes }: BackupMark): boolean {
-  // A backup file is always larger than its content. Smaller files need not be opened, and opening a pipe would block.
+  // A backup file is larger than its content, so skip smaller files. Skip pipes too: opening one would block.
   const facts = statSync(path, { throwIfNoEntry: false });
   if (facts?.isFile() !== true || facts.size <= bytes) return false;
   try {

@@ -26,7 +26,7 @@ const FILL_RECORDS = 100_000;
 const FILL_BATCH_RECORDS = 1000;
 const FILL_TURN_MS = 500;
 
-/** The options, with the content of the `--ca` file. */
+/** The options of `ayder bench`, with the content of the `--ca` file in place of its path. */
 type Settings = Omit<Given<"bench">["values"], "ca"> & Pick<Question, "ca">;
 
 /** Runs one load test. Returns the exit status; throws when nothing could be measured. */

@@ -41,7 +41,7 @@ interface Authority {
 
 type X509 = typeof import("@peculiar/x509");
 
-/** Creates the files. Returns the exit status; throws when not all files were written. */
+/** Creates the certificate and key files. Returns the exit status; throws when not all files were written. */
 export async function certs(
   { values }: Given<"certs">,
   { print, isTerminal }: Voice,

@@ -19,7 +19,7 @@ export function completionOf(shell: Shell): string {
 const NAMES = COMMAND_LIST.map(([name]) => name);
 const valueOptionsOf = (name: CommandName): [string, Option][] =>
   Object.entries(allOptionsOf(name)).filter(([, { value }]) => value !== undefined);
-/** The argument of `help` is a command name, and the table cannot list its own keys. */
+/** The values to suggest for an argument. Command names are added here: the command table cannot list its own keys. */
 const choicesOf = ({ name, choices }: Argument): readonly string[] | undefined =>
   name === "command" ? NAMES : choices;
 

@@ -39,8 +39,8 @@ const ARCHIVE_HEAD = [
 ];
 const TOPIC_HEAD = ["topic", "id", "mode", "partitions", "records", "ever written"];
 /**
- * A running node may change files during the inspection. Damage or a missing file is reported only if all of these attempts
- * find it.
+ * Maximum number of attempts to inspect a directory, whose files a running node may change meanwhile.
+ * Damage or a missing file is reported only if every attempt finds it.
  */
 const LOOKS_MAX = 4;
 const LOOK_PAUSE_MS = 150;

@@ -6,19 +6,19 @@ export interface Option {
   readonly summary: string;
   /** The placeholder for the value in help texts. */
   readonly value?: string;
-  /** The default value. */
+  /** The value of the option when it is not given. */
   readonly fallback?: string;
-  /** An environment variable that sets the default. */
+  /** An environment variable that sets the option's default. */
   readonly variable?: string;
   readonly isRequired?: true;
-  /** The accepted values. */
+  /** The only values that the option accepts. */
   readonly choices?: readonly string[];
   /** Restricts the option's value to a whole number from a minimum to a maximum. */
   readonly range?: readonly [number, number];
   readonly completes?: Completes;
 }
 
-/** What a shell suggests as the value. */
+/** What shell completion suggests as the option's value. */
 export type Completes = "file" | "directory";
 
 /** A positional argument. */
@@ -29,7 +29,7 @@ export interface Argument {
   readonly choices?: readonly string[];
   /** The argument takes all remaining words. Words that begin with a dash must come after `--`. */
   readonly isList?: true;
-  /** The value is the address of a node. */
+  /** Set if the argument is the URL of a node. */
   readonly isUrl?: true;
   readonly completes?: Completes;
 }

@@ -6,7 +6,7 @@ import { ask, NodeUnavailable, type Question } from "./node-client.ts";
 const PATIENCE_MS = 30_000;
 const PAUSE_MS = 250;
 
-/** The parameters that all requests share. */
+/** The options that all requests of a retrying client share. */
 export type Asking = Omit<Question, "body" | "headers">;
 
 /** A client that retries during elections. Use it only for idempotent requests. */

@@ -11,7 +11,7 @@ import type { Voice } from "./terminal.ts";
 /** The path prefix of modules inside a compiled executable. */
 const EMBEDDED = "/$bunfs/";
 
-/** The environment of a command that starts nodes. */
+/** The environment variables and program version, for commands that start nodes. */
 export interface Surroundings {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly version: string;

@@ -87,7 +87,7 @@ function storedTopic(file: string, shelf: BackupShelf, name: string): StoredTopi
   }
 }
 
-/** Records of one partition with consecutive offsets in the backup. */
+/** A range of consecutive offsets in one partition of the backup. */
 interface Run {
   readonly offset: number;
   count: number;
@@ -261,7 +261,7 @@ class Target {
   }
 }
 
-/** The idempotency key of a request, by the first record in it. */
+/** The idempotency key of a restore request, made from the partition and offset of its first record. */
 const repeatKey = (partition: number, offset: number): string =>
   `ayder.restore.${partition}.${offset}`;
 

@@ -90,7 +90,7 @@ interface Making {
   readonly backup: StoredBackup;
   /** The directory with the earlier backups on which an incremental backup is based. */
   readonly shelf: BackupShelf;
-  /** An empty directory. */
+  /** The empty directory to restore into. */
   readonly directory: string;
   readonly nodeId: string;
   readonly stateOf: StateOf;

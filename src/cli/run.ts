@@ -36,7 +36,7 @@ import { openVoice, type Voice } from "./terminal.ts";
 import { type Build, buildLines, describeBuild } from "./version.ts";
 import { inSnakeCase } from "./wire.ts";
 
-/** Dependencies on modules that the command line does not import itself. */
+/** What `main.ts` passes in for the commands: the build's identity, and a function that opens a data directory. */
 interface Services {
   readonly build: Build;
   readonly stateOf: StateOf;
@@ -74,7 +74,7 @@ async function run(
     givenTo(of, words, input.env);
   switch (name) {
     case "serve":
-      // The caller starts the server itself and never passes this command.
+      // Not reached: `main.ts` handles `serve` itself.
       return EXIT_CODES.unexpected;
     case "version":
       return versionCommand(given(name, argv), services, input, voice);
@@ -199,7 +199,7 @@ function completion(
   { values, words: [shell = ""] }: Given<"completion">,
   { print }: Voice,
 ): number {
-  // The parser has already rejected other values.
+  // The argument parser has already rejected unknown shells.
   assert(isShell(shell), `${shell} must be a shell with a completion script`);
   const script = completionOf(shell);
   print(values.json ? JSON.stringify({ shell, script }) : script);

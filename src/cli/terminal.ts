@@ -70,7 +70,7 @@ export function openVoice(env: Environment): Voice {
 /** A cell of a table. Numbers are aligned to the right. */
 export type Cell = string | number;
 
-/** Formats rows under a head. Each column is as wide as its widest cell; the last column is not padded. */
+/** Formats a table with a header row. Each column is as wide as its widest cell; the last column is not padded. */
 export function tableOf(
   head: readonly string[],
   rows: readonly (readonly Cell[])[],

@@ -166,7 +166,7 @@ function checkConcern(settings: Settings, nodeCount: number | undefined, problem
     );
 }
 
-/** How many nodes a write concern stands for. */
+/** The number of nodes that must have a write to satisfy a write concern. */
 function nodesOf(concern: WriteConcern, nodeCount: number): number {
   const majority = Math.floor(nodeCount / 2) + 1;
   if (concern === "all") return nodeCount;

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import type { LogLevel } from "../lib/logger.ts";
 import { parseTokens, type Token } from "./tokens.ts";
 
-/** The metadata of a setting, besides its description. */
+/** The metadata of a setting: its accepted values, its flag, and how error messages show its value. */
 export interface FieldFacts {
   /** The accepted values, in words: shown with every problem and in the reference. */
   readonly range: string;
@@ -19,7 +19,7 @@ export interface FieldFacts {
 /** A field of the configuration: optional text that becomes a value. */
 export type Field<Out> = v.GenericSchema<string | undefined, Out>;
 
-/** Builds a field from its parser, its description, its facts and its default text. */
+/** Defines a setting from its parser, description, metadata and default value. */
 export const field = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,

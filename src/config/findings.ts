@@ -3,7 +3,7 @@
 /** One problem in the configuration. */
 export interface ConfigProblem {
   readonly variable: string;
-  /** The value as given, but never a secret. */
+  /** The invalid value of the setting, as the operator gave it. Never contains a secret. */
   readonly value: string;
   /** The accepted values of the setting, in words. */
   readonly range: string;

@@ -68,7 +68,7 @@ export const TAIL_READERS_MAX = 10_000;
 export const TAIL_KEEP_ALIVE_MS = 15_000;
 /** Milliseconds between two keep-alives of an NDJSON or raw tail: HTTP libraries often have read timeouts of 5 or 10 s. */
 export const LINES_KEEP_ALIVE_MS = 4000;
-/** Up to this many partitions, every event of a topic's tail has an id. The id lists all offsets, about 8 bytes each. */
+/** Most partitions for which every server-sent event of a tail has an id. The id lists all offsets, about 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail is sent: large enough for throughput, small enough per reader. */
 export const TAIL_PIECE_BYTES = 131_072;
@@ -190,7 +190,7 @@ export const LEASE_MS_MAX = 43_200_000;
 /** Longest backoff between two delivery attempts of a work queue message in milliseconds: 30 days. */
 export const QUEUE_PAUSE_MS_MAX = 2_592_000_000;
 export const QUEUE_ATTEMPTS_MAX = 1000;
-/** Maximum number of dead letters that one request sends back. */
+/** Maximum number of dead letters that one redrive request returns to their original topics. */
 export const REDRIVEN_MESSAGES_MAX = 10_000;
 /** Share of the process's file descriptors that connections may take: the log needs some, too. */
 export const CONNECTION_DESCRIPTORS_SHARE = 0.75;

@@ -88,7 +88,7 @@ export interface RefusedConfig {
 }
 
 const MEMORY_BYTES_DEFAULT = 4 * 1024 ** 3;
-/** The default for the bytes of request bodies in flight: this share of the memory, but no more than the limit below. */
+/** By default, request bodies in flight may use this fraction of the memory, up to `INFLIGHT_BYTES_MAX`. */
 const INFLIGHT_MEMORY_SHARE = 1 / 16;
 const INFLIGHT_BYTES_MAX = 256 * 1024 ** 2;
 /** The default for the memory of a query process: a quarter of the memory within these limits. */

@@ -42,7 +42,7 @@ export interface RenewalUsers {
   readonly tokens: (tokens: readonly Token[]) => void;
 }
 
-/** The dependencies of a renewal. */
+/** The dependencies for reloading certificates and tokens. */
 export interface RenewalOptions {
   /** The configuration with which the node was started, and the input from which it was loaded. */
   readonly config: Config;
@@ -118,7 +118,7 @@ export class Renewal {
     ];
   }
 
-  /** @param use Puts the texts into use. Returns false when only a restart can do that. */
+  /** Watches a certificate and its key. @param use Activates the new PEM texts; returns false if a restart is needed. */
   #watchPair(files: WatchedTls, use: UseTls): WatchedFiles {
     const { input, logger, now } = this.#options;
     const { ca, cert, key } = files;
@@ -167,7 +167,7 @@ export class Renewal {
     return [new WatchedFiles([config.filePath], input, take)];
   }
 
-  /** Logs all problems of new files. Returns true when there are none. */
+  /** Logs the problems found in reloaded files. Returns true when there are none. */
   #isTaken(problems: readonly ConfigProblem[]): boolean {
     for (const problem of problems) this.#options.logger.error("renewal_refused", { ...problem });
     return problems.length === 0;

@@ -29,7 +29,7 @@ import {
 
 const MIB = 1_048_576;
 
-/** Every variable by name. Flags, environment and file all supply values as text. */
+/** The schema of every setting, by environment variable. Flags, environment and file all supply values as text. */
 export const ConfigSchema = v.object({
   RF_HTTP_ADDR: address(
     "The address to listen on for HTTP. The default host is 127.0.0.1, and 0.0.0.0 when RF_BEARER_TOKENS has tokens of your own; the default port is 1109.",
@@ -283,26 +283,26 @@ export const ConfigSchema = v.object({
   ),
 });
 
-/** The parsed value of every variable. */
+/** The parsed value of every setting. */
 export type Settings = v.InferOutput<typeof ConfigSchema>;
 
-/** A variable's name. */
+/** The name of a setting's environment variable. */
 export type Variable = keyof typeof ConfigSchema.entries;
 
-/** Every variable's name, in the order of the reference. */
+/** The names of all settings, in the order of the configuration reference. */
 export const VARIABLES = Object.keys(ConfigSchema.entries) as readonly Variable[];
 
-/** The metadata of a variable besides its description. */
+/** Returns the metadata of a setting, such as its accepted values and its command-line flag. */
 export function factsOf(variable: Variable): FieldFacts {
   return v.getMetadata(innermost(variable)) as unknown as FieldFacts;
 }
 
-/** A variable's description. */
+/** Returns the description of a setting, as the configuration reference shows it. */
 export function descriptionOf(variable: Variable): string {
   return v.getDescription(innermost(variable)) ?? "";
 }
 
-/** The default of a variable, as text; undefined when it has none. */
+/** The default value of a setting, as text; undefined when it has none. */
 export function defaultOf(variable: Variable): string | undefined {
   const fallback = (ConfigSchema.entries[variable] as { readonly default?: unknown }).default;
   return typeof fallback === "string" ? fallback : undefined;

@@ -41,10 +41,10 @@ export interface ConfigInput {
   readonly nowMs?: number;
 }
 
-/** Settings as text, by variable. */
+/** The unparsed values of settings, by the name of their environment variable. */
 type Values = Partial<Record<string, string>>;
 
-/** Everything that was read from the sources. */
+/** The merged settings from flags, environment and configuration file. */
 export interface Sources extends Findings {
   readonly values: Record<string, string>;
   /** The path that `--config` names. */

@@ -12,7 +12,7 @@ export interface NamedFile {
   readonly path: string;
 }
 
-/** The TLS files that belong together. A file that is not configured is undefined. */
+/** A certificate file with its key and CA files. A file that is not configured is undefined. */
 export interface TlsFiles {
   readonly ca?: NamedFile | undefined;
   readonly cert: NamedFile | undefined;

@@ -36,7 +36,7 @@ const ACCESS: Readonly<Record<string, Access>> = {
 export const KNOWN_TOKEN = "dev";
 /** Tokens and secrets with fewer characters can be guessed. */
 export const SECRET_CHARS_MIN = 16;
-/** The numbers of a rate limit: requests per second, burst, requests per day. */
+/** A rate limit has up to three numbers: requests per second, burst, requests per day. */
 const RATE_NUMBERS = 3;
 
 const SECRET = /^[\x21-\x7e]+$/;
@@ -52,7 +52,7 @@ interface Written {
 }
 
 /**
- * Parses the list.
+ * Parses `RF_BEARER_TOKENS`.
  * @returns the tokens, or a description of the problem that never contains a token.
  */
 export function parseTokens(text: string): Result<readonly Token[], string> {

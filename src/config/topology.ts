@@ -4,7 +4,7 @@ import { fail, type Result, succeed } from "../lib/result.ts";
 import { NODE_PRIORITY_DEFAULT } from "../model/cluster.ts";
 import { CLUSTER_NODES_MAX, NODE_PRIORITY_MAX } from "./limits.ts";
 
-/** One node of the list. */
+/** A cluster member, as listed in `RF_HA_NODES`. */
 export interface ClusterNode {
   readonly nodeId: string;
   /** A host name or an IP address; IPv6 without brackets. */
@@ -23,8 +23,8 @@ export const NODE_ID = /^[A-Za-z0-9._-]{1,120}$/;
 const ENTRY = /^([^:]*):(?:\[([0-9A-Fa-f:.%]+)\]|([^\s:[\]]+)):(\d{1,5})(?::(\d{1,5}))?$/;
 
 /**
- * Parses the list.
- * @returns the nodes in the given order, or the problem with the position of the wrong node.
+ * Parses `RF_HA_NODES`.
+ * @returns the nodes in the given order, or an error message with the position of the invalid entry.
  */
 export function parseNodes(text: string): Result<readonly ClusterNode[], string> {
   const nodes: ClusterNode[] = [];

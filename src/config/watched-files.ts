@@ -1,17 +1,17 @@
 // Files that are read again when they change while the node runs. Changed files are read once they are completely written.
 
-/** Milliseconds until refused files are read and reported again. */
+/** Milliseconds until watched files that were rejected as invalid are read and reported again. */
 const AGAIN_MS = 60_000;
 
 /** Access to the file system. */
 export interface FileAccess {
   /** The text of a file; undefined when it cannot be read. */
   readonly readFile: (path: string) => string | undefined;
-  /** Returns a text that changes when the file changes, without reading its content. */
+  /** Returns a version stamp that changes whenever the file changes. Does not read the file's content. */
   readonly stampOf: (path: string) => string;
 }
 
-/** Returns the content that was read once, so that the checked content is also the content that is used. */
+/** Reads a file only once per reload, so that the content that was validated is also the content that is used. */
 type Read = (path: string) => string | undefined;
 
 /** Files that belong together, such as a certificate and its key. */

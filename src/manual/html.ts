@@ -5,7 +5,7 @@ import { manualFile } from "./files.ts";
 import { MANUAL, type Page } from "./pages.ts";
 import { search } from "./search.ts";
 
-/** Additional paths of pages, to which the published error example links. */
+/** Alternative paths of documentation pages. The published example of an error reply links to such a path. */
 const ALIASES: Readonly<Record<string, string>> = { "api/produce": "reference/http" };
 const SECTIONS: Readonly<Record<string, string>> = {
   concepts: "Concepts",
@@ -95,7 +95,10 @@ function addressOf(at: Page, href: string): string | undefined {
   return manualFile(name) && `/docs/files/${name}`;
 }
 
-/** A complete page. @param place The current page with the links to its parts, or the query of a search. */
+/**
+ * Wraps content in a complete HTML page with the menu.
+ * @param place The current page with the links to its sections, or the search query.
+ */
 function layout(
   title: string,
   content: string,

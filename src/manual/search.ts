@@ -48,7 +48,7 @@ export function search(query: string): readonly Finding[] {
     });
 }
 
-/** Whole words around a place in a text. */
+/** An excerpt for a search result: the whole words around a position in a text. */
 function excerptOf(text: string, place: number): string {
   const start = text.lastIndexOf(" ", Math.max(0, place - EXCERPT_CHARS / 3)) + 1;
   if (text.length - start <= EXCERPT_CHARS) return text.slice(start);
@@ -63,7 +63,7 @@ function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonl
       isCode = !isCode;
       continue;
     }
-    // In code, `#` begins a comment.
+    // Inside a code block, `#` begins a comment, not a heading.
     const heading = isCode ? undefined : /^#+ (.*)$/.exec(line)?.[1];
     if (heading !== undefined) parts.push({ heading: plain(heading), lines: [] });
     else parts.at(-1)?.lines.push(line);

@@ -50,7 +50,7 @@ export function groups({ values, words }: Given<"groups">): Plan {
   };
 }
 
-/** The target of a reset, as the API takes it. */
+/** Converts the position to which a consumer group is reset into the form of the HTTP API. */
 function targetOf(text: string): string | object {
   if (text === "earliest" || text === "latest") return text;
   if (/^\d+$/.test(text)) return { offset: Number(text) };

@@ -36,7 +36,7 @@ interface ClientValues {
   readonly json: boolean;
 }
 
-/** A reply as JSON. */
+/** The parsed JSON object of a node's reply. */
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** The context of a running client command: its connection and its output. */
@@ -131,7 +131,7 @@ export function printRows(
 export const printOutcome = ({ voice, isJson }: Session, reply: object, sentence: string): void =>
   voice.print(isJson ? JSON.stringify(reply) : sentence);
 
-/** The value of an argument that the chosen action needs. Throws when it is missing. */
+/** Returns an argument that the subcommand requires. Throws a usage error when the argument is missing. */
 export function needed(command: CommandName, name: string, value: string | undefined): string {
   if (value !== undefined && value !== "") return value;
   throw new FatalError("invalid_arguments", `${name} is missing\n${usageOf(command)}`);

@@ -46,11 +46,11 @@ async function* requestsOf(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer>
   if (hasText(rest)) yield rest;
 }
 
-/** The end of the last line within the size of a request, or of the first line; 0 when no line is complete. */
+/** The end of the last line that fits into one request, else of the first line; 0 when no line is complete. */
 function endOf(bytes: Buffer): number {
   const last = bytes.lastIndexOf(NEWLINE, REQUEST_BYTES - 1) + 1;
   return last > 0 ? last : bytes.indexOf(NEWLINE) + 1;
 }
 
-/** Whether there is any record: the node refuses a request with empty lines only. */
+/** Whether the input has a non-empty line: the node refuses a request with empty lines only. */
 const hasText = (lines: Buffer): boolean => lines.some((byte) => byte !== NEWLINE && byte !== 13);

@@ -83,7 +83,7 @@ export function consume({ values, words: [topic = "", group] }: Given<"consume">
   };
 }
 
-/** Commits the records before these offsets. */
+/** Commits a consumer group's offsets. `next` has the next offset to read in each partition. */
 async function commit(
   session: Session,
   topic: string,

@@ -39,7 +39,7 @@ export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
 }
 
 async function printTable(session: Session, request: NodeRequest): Promise<Ending> {
-  // Integers beyond 2^53 keep their digits.
+  // Unlike `JSON.parse`, `parseJson` keeps all digits of integers beyond 2^53.
   const reply = parseJson(await (await send(session, request)).text()) as unknown as Ending & {
     readonly columns: readonly string[];
     readonly rows: readonly (readonly Value[])[];

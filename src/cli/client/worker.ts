@@ -15,7 +15,7 @@ interface Work {
   readonly endsWhenEmpty: boolean;
 }
 
-/** A message, as the node hands it out. */
+/** A leased message of a work queue, as the HTTP API returns it. */
 interface Message {
   readonly partition: number;
   readonly offset: number;
@@ -27,7 +27,7 @@ interface Message {
   readonly timestamp_ms: number;
 }
 
-/** The worker extends a lease when this share of its time has passed. */
+/** The fraction of a lease's duration after which the worker extends the lease. */
 const EXTEND_AT = 0.5;
 const REASON_CHARS_MAX = 200;
 
@@ -46,7 +46,7 @@ export async function runWorker(
   const counts = { done: 0, failed: 0 };
   const line = async (): Promise<void> => {
     while (!isStopping) {
-      // Short waits, so that the worker soon notices that it must stop.
+      // Keep each long poll short, so that the worker soon notices that it must stop.
       const ask = { topic, group, limit: 1, wait_ms: endsWhenEmpty ? 0 : 2000 };
       const { messages } = await client.ask("/broker/lease", ask);
       const [message] = messages as readonly Message[];

@@ -26,7 +26,7 @@ export type Question =
       readonly source: number;
       readonly partition: number;
       readonly offset: number;
-      /** About how many bytes of the partition to read, if the process wants less than it can get. */
+      /** Approximate number of bytes to read from the partition, if the query process wants less than a full chunk. */
       readonly bytes?: number;
       readonly others: readonly (readonly [partition: number, offset: number])[];
     }
@@ -83,10 +83,10 @@ export class MessageWriter<Head> {
 export class MessageReader<Head> {
   #bytes = new Uint8Array(LENGTHS_BYTES);
   #length = 0;
-  /** Bytes of the message that was taken last. */
+  /** Size in bytes of the message that was returned last. */
   #taken = 0;
 
-  /** Memory for more bytes. Call `received` with the number of bytes that were written there. */
+  /** The free part of the receive buffer. After writing to it, call `received` with the number of bytes. */
   get free(): Uint8Array {
     return this.#bytes.subarray(this.#length);
   }
@@ -116,7 +116,7 @@ export class MessageReader<Head> {
     return { head, body: this.#bytes.subarray(LENGTHS_BYTES, headStart) };
   }
 
-  /** Bytes of the next message, or of its lengths while they are not known. */
+  /** Size of the next message, or of its length prefix while that prefix is incomplete. */
   get #size(): number {
     if (this.#length < LENGTHS_BYTES) return LENGTHS_BYTES;
     const view = viewOf(this.#bytes);

@@ -17,7 +17,7 @@ type Asked<Kind extends Question["ask"]> = Extract<Question, { readonly ask: Kin
 /** The records that a process asks for. */
 export type WantedRecords = Asked<"records">;
 
-/** What the node does for a running query. */
+/** The callbacks through which a running query gets records from the node and sends its reply. */
 export interface QueryHost {
   /** Finds the offset ranges to load for the tables of an SQL statement. */
   tables(names: readonly string[]): Promise<Result<readonly TableSource[], Refusal>>;
@@ -47,7 +47,7 @@ export interface Ending extends Coverage {
   readonly piece: Uint8Array;
 }
 
-/** Why a query ended early. The first two are limits. */
+/** Why a query ended early. `time_ms` and `memory_bytes` name the limit that it exceeded. */
 type Interruption = "time_ms" | "memory_bytes" | "client_gone" | "node_stopping" | "crash";
 
 /** A query that runs or waits for a process. */
@@ -71,7 +71,7 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
-  /** Waits a second longer than idle processes are kept, so that their buffers are garbage, too. */
+  /** Frees the node's query memory a second after idle query processes are stopped, so their buffers are collected too. */
   readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   #watch: ReturnType<typeof setInterval> | undefined;
   #isStopped = false;
@@ -105,7 +105,7 @@ export class QueryProcesses {
     return { processes: this.#size, queries: this.#queries, interrupted: this.#interrupted };
   }
 
-  /** Number of processes. */
+  /** Number of query processes: idle, running or starting. */
   get #size(): number {
     return this.#idle.size + this.#running.size + this.#starting.size;
   }

@@ -6,12 +6,12 @@ import type { RecordSlice } from "../model/record.ts";
 /** Bytes before each slice: first offset f64, time f64, count u32, length u32, partition u32, and four that are not used. */
 const SLICE_HEADER_BYTES = 32;
 
-/** Records of one partition. */
+/** Consecutive encoded records from the log, with their partition number. */
 export interface PartitionSlice extends RecordSlice {
   readonly partition: number;
 }
 
-/** Adds a slice to a chunk. */
+/** Appends consecutive records of one partition to a chunk for a query process. */
 export function putSlice(into: ByteWriter, partition: number, slice: RecordSlice): void {
   const { bytes, start, end, baseOffset, count, timestampMs } = slice;
   const at = into.reserve(SLICE_HEADER_BYTES);
@@ -24,7 +24,7 @@ export function putSlice(into: ByteWriter, partition: number, slice: RecordSlice
   into.raw(bytes.subarray(start, end));
 }
 
-/** The slices of a chunk. Their bytes belong to the chunk. */
+/** Splits a chunk into slices: consecutive records of one partition. The slices point into the chunk's memory. */
 export function* slicesOf(chunk: Uint8Array): Iterable<PartitionSlice> {
   const view = viewOf(chunk);
   for (let at = 0; at < chunk.length; ) {

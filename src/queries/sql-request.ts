@@ -25,7 +25,7 @@ export interface PartitionRange {
 /** Describes which records are loaded into an SQL table. */
 export interface TableSource {
   readonly ranges: readonly PartitionRange[];
-  /** The table has no records before this time. */
+  /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
   readonly sinceMs?: number;
   /** Whether the ranges are all readable records of the topic. */
   readonly isWhole: boolean;

@@ -7,7 +7,7 @@ import type { Decoding, PartitionRange } from "./sql-request.ts";
 export interface StreamSource {
   readonly topic: string;
   readonly group?: string;
-  /** The partition that the request names. */
+  /** The partition that the client asked to read; `*` for all. */
   readonly partition?: number | "*";
   readonly ranges: readonly PartitionRange[];
   /** Whether the ranges begin at the first readable record of every partition. */
@@ -25,7 +25,7 @@ export interface StreamRequest {
   readonly sources: readonly StreamSource[];
 }
 
-/** The parts of a request that its client has written. */
+/** The client-supplied parts of a query or join: its definition and its decoding options. */
 export interface StreamDetails<Spec = Parameters<typeof compileQuery | typeof compileJoin>[0]> {
   readonly spec: Spec;
   /** How to decode the records of each source; null: they are JSON. */

@@ -98,7 +98,7 @@ export class Sum implements Accumulator {
 export class Extreme implements Accumulator {
   readonly #direction: number;
   #text: string | undefined;
-  /** The extreme number, and the value that contains it. */
+  /** The minimum or maximum number so far, and its original value, which may be a numeric string. */
   #number: Numeric | undefined;
   #value: Value = null;
   #hasNumbers = false;
@@ -194,7 +194,7 @@ export class Edge implements Accumulator {
 /** Approximate memory of an entry in a set, besides its text. */
 const ENTRY_BYTES = 80;
 
-/** The number of different values. */
+/** Counts distinct values. */
 export class Distinct implements Accumulator {
   readonly unused = 0;
   #seen = new Set<string>();

@@ -97,7 +97,7 @@ interface Cell {
   accumulators: Accumulator[];
 }
 
-/** One group in one window. */
+/** Identifies a row of an aggregation's result: one group in one time window. */
 interface Place {
   readonly group: Group;
   readonly cell: Cell;
@@ -109,18 +109,18 @@ const endOf = ({ firstMs, lastMs }: Cell, { kind, sizeMs }: Window): number =>
 
 interface Group {
   readonly values: readonly Value[];
-  /** The state of the group by start of the window; without windows there is one cell at 0. Not used for sessions. */
+  /** The group's aggregate state by window start time; without windows, one entry at 0. Not used for session windows. */
   readonly cells: Map<number, Cell>;
   /** The sessions of the group by time. The gap between two of them is always longer than `gap_ms`. */
   readonly sessions: Cell[];
 }
 
-/** Approximate memory of a group, a cell and an accumulator: measured with 100,000 of each. */
+/** Approximate bytes of a group, of its state in one window, and of an accumulator: measured with 100,000 of each. */
 const GROUP_BYTES = 400;
 const CELL_BYTES = 200;
 const ACCUMULATOR_BYTES = 200;
 
-/** Number of cells that are processed before the generator yields: some ten microseconds. */
+/** Number of result rows that are processed before the generator yields to other work: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
 /** One row of the result. */
@@ -137,7 +137,7 @@ export class Aggregates {
   #newestMs = Number.NEGATIVE_INFINITY;
   /** Number of records that were left out of a window because it was closed. */
   late = 0;
-  /** Number of records without a time. */
+  /** Number of records without a valid timestamp, which belong to no window. */
   withoutTime = 0;
   /** Values that an aggregate function cannot use, such as texts for a sum. Known once all rows were returned. */
   notMeasured = 0;

@@ -9,11 +9,11 @@ const DIGITS_15 = 1e15;
 
 /** An exact sum of numbers. A double counts as the shortest decimal that JavaScript shows for it. */
 export class ExactSum {
-  /** The sum of all numbers with few digits, by their number of digits after the point, as integers. */
+  /** Partial sums of numbers with few digits, as scaled integers, indexed by the number of decimal places. */
   readonly #sums: number[] = [0];
-  /** The sum of all other numbers. */
+  /** The sum of the numbers that do not fit into the scaled integers of `#sums`. */
   #rest: Decimal | undefined;
-  /** The number of digits that was enough for the last decimal, and probably is for the next one. */
+  /** The number of decimal places that sufficed for the last number added, and is tried first for the next one. */
   #digits = 1;
 
   /** Adds a number. */

@@ -108,7 +108,7 @@ function compileSide(spec: JoinSpec, side: SideName, isOuter: boolean): Result<S
 
 /** A record that was collected for the join. */
 interface Member {
-  /** The fields that a row shows. */
+  /** The record's fields that appear in the join's output. */
   readonly shown: Fields;
   readonly keys: readonly Value[];
   /** Whether the record has all keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
@@ -184,7 +184,7 @@ export class JoinRun {
     return [left, right].flatMap(({ times }) => times.warning ?? []);
   }
 
-  /** The older of the newest times of both sides, minus the allowed lateness; undefined until both sides have a record. */
+  /** The watermark: the lesser of both sides' newest timestamps, minus the allowed lateness; undefined if a side is empty. */
   get watermarkMs(): number | undefined {
     const newest = Math.min(this.left.newestMs, this.right.newestMs);
     if (newest === Number.NEGATIVE_INFINITY) return undefined;
@@ -231,7 +231,7 @@ export class JoinRun {
   *pairs(): Generator<JoinRow | undefined, Refusal | undefined> {
     const { spec } = this.#plan;
     const marks = new Map<string, Member>();
-    // Iterate backwards, so that each chain is in forward order.
+    // Build the hash table backwards, so that each bucket's chain lists the right-side records in their original order.
     for (let i = this.right.members.length - 1; i >= 0; i--) {
       const member = this.right.members[i] as Member;
       if (!member.hasKeys) continue;

@@ -6,7 +6,7 @@ import { type Refusal, refuse } from "../model/errors.ts";
 export interface StreamLimits {
   /** Maximum number of groups of an aggregation, counted per time window. */
   readonly groupsMax: number;
-  /** Approximate bytes of state. */
+  /** Approximate maximum of the bytes that a query or join may keep in memory. */
   readonly stateBytesMax: number;
   /** Maximum number of pairs of records that a join may compare. */
   readonly pairsMax: number;

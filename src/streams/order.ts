@@ -7,7 +7,7 @@ import { compareNumbers, compareTexts, isNumber, type Value } from "./compare.ts
 import { type CompilePath, invalid, type Read } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 
-/** Maximum number of fields in one order. */
+/** Maximum number of fields in one `order_by`. */
 export const ORDER_FIELDS_MAX = 16;
 
 /** A field to order by, as requests specify it. */
@@ -25,7 +25,7 @@ export interface Order<From = StreamRecord> {
   compare(a: Rank, b: Rank): number;
 }
 
-/** Compiles an order. @param place The parameter with the fields. */
+/** Compiles an `order_by` clause. @param place The name of its request parameter, for error messages. */
 export function compileOrder<From>(
   fields: readonly OrderField[],
   place: string,

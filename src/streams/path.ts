@@ -22,7 +22,7 @@ export const PATH_CHARS_MAX = 1024;
 /** Maximum number of steps in a path. */
 const PATH_STEPS_MAX = 64;
 
-/** The parts of a record. No field of a value can have these names, because `$value.$key` is the field `$key`. */
+/** Readers of reserved paths such as `$key`. A field of the value with such a name is addressed as `$value.$key`. */
 const PARTS: Readonly<Record<string, Read>> = {
   $key: (record) => record.key,
   $partition: (record) => record.partition,

@@ -53,16 +53,16 @@ export const CONDITIONS_MAX = 256;
 export const IN_VALUES_MAX = 10_000;
 const NESTING_MAX = 16;
 
-/** Whether something meets the conditions. */
+/** A compiled filter: tests whether a record or a result row meets the conditions. */
 export type Predicate<From = StreamRecord> = (from: From) => boolean;
 
-/** Compiles conditions on records, all of which must be true. @param place The parameter with the conditions. */
+/** Compiles filter conditions, all of which a record must meet. @param place Their request parameter, for errors. */
 export const compileFilter = (
   conditions: readonly Condition[],
   place: string,
 ): Result<Predicate, Refusal> => compileConditions(conditions, place, compilePath);
 
-/** Compiles conditions on anything whose fields `compile` can read. */
+/** Compiles filter conditions on records or result rows. `compile` creates the readers of their fields. */
 export function compileConditions<From>(
   conditions: readonly Condition[],
   place: string,
@@ -209,7 +209,7 @@ const ORDERS = {
   ge: (order: number) => order >= 0,
 } as const;
 
-/** Looks values up by their hash text, because the list can be long. */
+/** Compiles the `in` operator as a hash lookup, because its list of values can be long. */
 function compileIn(values: readonly Value[]): Test {
   const byMark = Map.groupBy(values, markOf);
   return (found) => byMark.get(markOf(found))?.some((value) => equals(found, value)) ?? false;

@@ -94,10 +94,10 @@ interface RankedRow {
   readonly bytes: number;
 }
 
-/** Maximum number of items of one record with `unnest`, which are processed without a pause: some milliseconds. */
+/** Maximum number of list items into which `unnest` may split one record. They take some milliseconds, without a pause. */
 const ITEMS_MAX = 10_000;
 
-/** Approximate memory of a ranked row besides its fields. */
+/** Approximate bytes of a row that is buffered for sorting, besides its fields. */
 const ROW_BYTES = 300;
 
 /** A running query. */

@@ -51,7 +51,7 @@ export class SortedNumbers {
   }
 }
 
-/** The position of the first item that is not before the wanted place. */
+/** Binary search: the index of the first item for which `isBefore` is false. */
 function positionOf<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
   let low = 0;
   for (let high = items.length; low < high; ) {

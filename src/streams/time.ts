@@ -8,10 +8,10 @@ import { compilePath, type Read } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 import { timeInText } from "./time-text.ts";
 
-/** Units of times that are numbers. */
+/** The units that a numeric timestamp in a record can have. */
 export const TIME_UNITS = ["s", "ms", "us", "ns"] as const;
 
-/** A unit of times that are numbers. */
+/** The unit of a numeric timestamp. */
 export type TimeUnit = (typeof TIME_UNITS)[number];
 
 /** The largest time in milliseconds: the range of dates in ECMAScript. */
@@ -110,10 +110,10 @@ const UNIT_NAMES: Readonly<Record<TimeUnit, string>> = {
   ns: "nanoseconds",
 };
 
-/** Seconds since 1970 of the years 2001 to 2286. As milliseconds they are in the first months of 1970. */
+/** The range of Unix timestamps that look like seconds (2001 to 2286). As milliseconds they would be in early 1970. */
 const SECONDS_FROM = 1e9;
 const SECONDS_TO = 1e10;
-/** Microseconds and nanoseconds since 1970 from 1973 on. As milliseconds they are after the year 5000. */
+/** The lowest Unix timestamps that look like micro- and nanoseconds (1973). As milliseconds they are after the year 5000. */
 const MICROS_FROM = 1e14;
 const NANOS_FROM = 1e17;
 

@@ -1,6 +1,6 @@
 // Top-k selection: keeps the items that sort first, in a heap whose root is the kept item that sorts last.
 
-/** Number of items that are moved before the generator yields: some ten microseconds. */
+/** Number of items taken from the heap before the generator yields to other work: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
 /** Keeps the `max` items that sort first. */
@@ -15,7 +15,7 @@ export class Top<Item> {
     this.#compare = compare;
   }
 
-  /** Adds an item. @returns the item that is not, or no longer, one of the first; undefined if all of them are. */
+  /** Offers an item to the top-k heap. @returns the item that was rejected or evicted; undefined if there is none. */
   add(item: Item): Item | undefined {
     const last = this.#heap[0];
     if (this.#heap.length < this.#max) {

@@ -6,7 +6,7 @@ import type { Refusal } from "../model/errors.ts";
 import type { Fields, Value } from "./compare.ts";
 import { compilePath, invalid, type Read } from "./path.ts";
 
-/** Returns the value of a record once for each item of its list, with the item in the place of the list. */
+/** Yields one copy of a record's value per item of a list field, with that item in place of the list. */
 export type Unnest = (value: Fields) => Iterable<Fields>;
 
 /** Compiles the path of a list. A record without this list, or with an empty one, has no items. */

@@ -15,12 +15,12 @@ const INTERIOR = 5;
 const LOCAL_BYTES_MAX = PAGE_BYTES - 35;
 const LOCAL_BYTES_MIN = Math.floor(((PAGE_BYTES - 12) * 32) / 255) - 23;
 const OVERFLOW_BYTES = PAGE_BYTES - 4;
-/** Pages for which there is memory at first, besides those that the caller expects. */
+/** Number of SQLite pages that are allocated at first, on top of the caller's size estimate. */
 const PAGES_MIN = 16;
 /** Maximum number of children of one interior page. More would fit. */
 const CHILDREN_MAX = 1000;
 
-/** Types of columns, as they are stored with every row. Blobs and texts add twice their length. */
+/** SQLite's serial type codes, stored in each row's header. Blobs and texts add twice their length to the code. */
 const TYPE = { null: 0, int16: 2, int32: 4, int48: 5, int64: 6, blob: 12, text: 13 };
 const INT32_MAX = 0x7f_ff_ff_ff;
 const TWO_32 = 0x1_00_00_00_00;
@@ -36,7 +36,7 @@ interface Part {
   readonly end: number;
 }
 
-/** A finished page, and the number of the last row in it and below it. */
+/** A finished B-tree page, and the highest rowid in its subtree. */
 interface Child {
   readonly page: number;
   readonly lastRow: number;
@@ -50,7 +50,7 @@ export class DatabaseImage {
   readonly #tables: { readonly name: string; readonly root: number }[] = [];
   #leaves: Child[] = [];
   #rows = 0;
-  /** The page that gets the next row: where it starts, how many rows it has, and where its lowest row starts. */
+  /** The leaf page being filled: its position, its number of rows, and the start of its cell content area. */
   #start = 0;
   #cells = 0;
   #free = 0;
@@ -192,7 +192,7 @@ export class DatabaseImage {
     this.#leaves.push({ page: this.#start / PAGE_BYTES + 1, lastRow: this.#rows });
   }
 
-  /** @param skipped Bytes of the page before its header. */
+  /** Writes the header of the current B-tree page. @param skipped Bytes of the page before that header. */
   #writeHeader(skipped: number): void {
     const at = this.#start + skipped;
     this.#bytes[at] = LEAF;

@@ -35,17 +35,17 @@ export class PartitionFeed implements StreamRecord {
   readonly #endOffset: number;
   /** How many bytes one read requests. */
   readonly readBytes: number;
-  /** Bytes of a read that are kept while records of other partitions come first. */
+  /** Maximum bytes of fetched records that this partition buffers while the merge consumes other partitions. */
   readonly #keptBytesMax: number;
-  /** New slices are copied to this buffer, and the first `#used` bytes of it are in use. */
+  /** The buffer into which newly fetched records are copied. Its first `#used` bytes are in use. */
   #buffer: Uint8Array<ArrayBuffer> = NOTHING;
   #used = 0;
-  /** The buffer of earlier slices. It is free when the first slice is in the other one. */
+  /** The second buffer, with records fetched earlier. It can be reused once all of them are consumed. */
   #earlier: Uint8Array<ArrayBuffer> = NOTHING;
   #slices: RecordSlice[] = [];
   #walked = 0;
   #hasEnded = false;
-  /** Whether the next read must be kept, whatever its size. */
+  /** Whether the next fetched records must be buffered even if they exceed `#keptBytesMax`. */
   #mustKeep: boolean;
   readonly #isAlone: boolean;
 
@@ -131,7 +131,7 @@ export class PartitionFeed implements StreamRecord {
     this.#mustKeep = true;
   }
 
-  /** The offset after the records that are already here; undefined when there is no room for more. */
+  /** The offset that follows the buffered records; undefined when the buffer has no room for more. */
   get wantedOffset(): number | undefined {
     const last = this.#slices.at(-1);
     const next = last === undefined ? this.position : last.baseOffset + last.count;
@@ -158,7 +158,7 @@ export class PartitionFeed implements StreamRecord {
     if (isFirst) this.#enter();
   }
 
-  /** Whether no slice is in the earlier buffer any more, so that new slices can be copied there. */
+  /** Whether all records in the older of the two buffers are consumed, so that it can take new records. */
   get #canChange(): boolean {
     const [first] = this.#slices;
     return first === undefined || first.bytes === this.#buffer;
@@ -214,7 +214,7 @@ export class RecordFeed {
   /** Number of consumed records. */
   consumed = 0;
 
-  /** @param source Number of the source in the request. */
+  /** @param source Index of the query's input topic: 0, or 1 for the right side of a join. */
   constructor(
     node: NodeChannel,
     source: number,

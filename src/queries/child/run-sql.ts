@@ -10,7 +10,7 @@ import { type Cell, distinctNames, rowWriter } from "./row-writer.ts";
 import { attempt, checkParameters, openDatabase, prepare, tablesOf } from "./sql-statement.ts";
 import { TableLoader, type TableStats } from "./table-loader.ts";
 
-/** The tables of a statement in a database. */
+/** The tables of an SQL statement, loaded into an SQLite database image. */
 interface Loaded {
   readonly image: Uint8Array | undefined;
   readonly covers: "all" | "page";

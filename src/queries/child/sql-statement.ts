@@ -13,7 +13,7 @@ const VALUE_BYTES_MAX = 100_000_000;
 const { SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE } = constants;
 const READING = new Set<number>([SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE]);
 
-/** White space, comments and semicolons. */
+/** Matches SQL text without effect: white space, comments and semicolons. */
 const NOTHING = String.raw`(?:\s|;|--.*|/\*[\s\S]*?(?:\*/|$))*`;
 const READS = new RegExp(`^${NOTHING}(?:select|with|values)\\b`, "i");
 const IS_NOTHING = new RegExp(`^${NOTHING}$`);

@@ -34,7 +34,7 @@ export class StreamInput {
     this.#decoder = decoder;
   }
 
-  /** @param number Number of the source. @param name Name of its parameter, for error messages. */
+  /** @param number Index of the query's input. @param name Its request parameter, for error messages. */
   static async open(
     node: NodeChannel,
     number: number,

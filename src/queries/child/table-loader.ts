@@ -11,16 +11,16 @@ import type { NodeChannel } from "./node-channel.ts";
 import { RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
 import { Refused } from "./refused.ts";
 
-/** What was read of a table, as the reply shows it. */
+/** Statistics of the records loaded into an SQL table, in the format of the reply. */
 export interface TableStats extends Partial<SkippedRecords> {
   readonly records: number;
-  /** The offsets at which the next records will be, one per partition. */
+  /** The offsets from which a later request can continue, one per partition. */
   readonly next_offsets: readonly number[];
-  /** The table lacks the records before this time. */
+  /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
   readonly since_ms?: number;
 }
 
-/** Loads one table after the other. */
+/** Loads the records of topics into SQLite tables, one table at a time. */
 export class TableLoader {
   readonly #node: NodeChannel;
   readonly #image: DatabaseImage;

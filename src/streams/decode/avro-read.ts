@@ -20,7 +20,7 @@ import { writeAvro } from "./avro-write.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 
-/** Reads one value. */
+/** A compiled function that decodes one Avro value. */
 export type AvroRead = (tap: Tap) => Value;
 
 /**
@@ -38,7 +38,7 @@ export function compileAvro(
 
 /** Maximum number of steps to resolve one schema: nested unions multiply. */
 const STEPS_MAX = 50_000;
-/** Maximum memory per step: functions, and the types that they reference. */
+/** Upper estimate of the bytes that one step of schema resolution allocates for functions and their types. */
 const STEP_BYTES = 500;
 
 class Compiler {
@@ -263,7 +263,7 @@ function doMatch(writer: AvroType, reader: AvroType): boolean {
     if (writer.kind !== reader.kind) return false;
     if (writer.kind === "fixed" && reader.kind === "fixed" && writer.size !== reader.size)
       return false;
-    // By the name without its namespace, as the specification allows, or by an alias of the reader.
+    // Named types match by unqualified name, as the Avro specification allows, or by an alias in the reader's schema.
     return (
       shortName(writer.name) === shortName(reader.name) ||
       reader.aliases.some((alias) => shortName(alias) === shortName(writer.name))

@@ -9,7 +9,7 @@ import type { Value } from "../compare.ts";
 export type Primitive =
   "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string";
 
-/** The logical type of a type that supports it. */
+/** An Avro logical type, such as `decimal`, which annotates an underlying type. */
 export type Logical =
   | { readonly kind: "decimal"; readonly scale: number }
   | {

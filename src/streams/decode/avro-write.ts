@@ -63,7 +63,7 @@ export function writeAvro(
 ): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
   if (value === undefined) throw new DecodeError(`Nothing at ${place}`);
-  // Values in a record are limited by the length of the record. Values from defaults are not, so they are counted.
+  // Only values from schema defaults count against the budget: the record's length already limits all others.
   if (form.isDefault) into.budget.spend(1);
   switch (type.kind) {
     case "null":

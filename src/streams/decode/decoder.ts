@@ -4,7 +4,7 @@ import type { Fields } from "../compare.ts";
 
 /** Converts the bytes of records into fields. It keeps no state between records. */
 export interface Decoder {
-  /** Approximate memory in bytes. */
+  /** Approximate memory that the decoder takes, in bytes. */
   readonly bytes: number;
   /**
    * Decodes one record and passes its fields to `take`: once, or for a container file once per object. It does not call

@@ -48,7 +48,7 @@ const NUMBER_MAX = 536_870_911;
 const ENUM_MIN = -2_147_483_648;
 const ENUM_MAX = 2_147_483_647;
 
-/** A parsed file. */
+/** A parsed `.proto` file. */
 export interface ParsedProto {
   readonly file: FileDescriptorProto;
   /** Position of the type name of each field, for error messages. */

@@ -77,7 +77,7 @@ export function resolveProto(parsed: ParsedProto): FileRegistry {
   try {
     return createFileRegistry(file, (path) => WELL_KNOWN.get(path));
   } catch (cause) {
-    // The library checks additional rules.
+    // The Protobuf library validates more than our parser does. Report its errors as schema errors.
     throw error(cause instanceof Error ? cause.message : String(cause), 0);
   }
 }

@@ -63,7 +63,7 @@ export class MessageViewer {
           if (!column.isAlwaysThere && !isFieldSet(message, field)) continue;
           value = parts[key];
         }
-        // Prepared at first use, because types can be recursive.
+        // A field's converter is built at first use, because message types can be recursive.
         column.show ??= this.#showField(field);
         setField(fields, column.name, column.show(value, depth));
       }

@@ -8,7 +8,7 @@ import type { WatchingDisk } from "./measured-disk.ts";
 import { UringDisk } from "./uring-disk.ts";
 import { WorkerDisk } from "./worker-disk.ts";
 
-/** An open disk, and why it was chosen. */
+/** An open disk backend (io_uring or worker thread), and why it was chosen. */
 export interface OpenedDisk {
   readonly disk: WatchingDisk;
   /** Why this disk backend was chosen, as one sentence for the node's log. */
@@ -19,7 +19,7 @@ export interface OpenedDisk {
   readonly isRingUsable: boolean | undefined;
 }
 
-/** Description of the disk that a node would open here. */
+/** Describes the disk backend that a node would choose on this machine. */
 export type DiskFacts = Omit<OpenedDisk, "disk"> & { readonly kind: string };
 
 /**

@@ -136,7 +136,7 @@ function load(): Libc {
   // The error number is read right after the failed call, before another call can overwrite it.
   const outcome = (result: number): number =>
     result >= 0 ? result : -read.i32(__errno_location() as Pointer);
-  /** Attaches a program to a socket. `option` tells the kind of the program. */
+  /** Attaches a BPF program to a socket. The socket option `option` selects what the program is used for. */
   const attach = (descriptor: number, option: number, program: BpfProgram): number => {
     const pinned = encodeProgram(program);
     return outcome(setsockopt(descriptor, SOL_SOCKET, option, ptr(pinned), 16));

@@ -31,7 +31,7 @@ export const ENTRY_HARD_LINK = 8;
 /** Syncs only the metadata that is needed to read the data back, not the timestamps. */
 export const FSYNC_DATA_ONLY = 1;
 
-/** No interrupt for a completion: the thread sees it when it next enters the kernel, as its event loop does. */
+/** io_uring flag: a completion does not interrupt the thread, which sees it at its next system call. */
 export const SETUP_COOP_TASKRUN = 1 << 8;
 /**
  * Only one thread submits. Must not be combined with DEFER_TASKRUN: a linked SEND would wait for a call that this code never

@@ -10,7 +10,7 @@ import { openUringLibrary, type UringLibrary } from "./ffi-uring.ts";
 import { errnoName } from "./file-errors.ts";
 import { writeFully } from "./files.ts";
 
-/** The library and where it came from, or why there is none. */
+/** The loaded liburing and where it came from, or why it could not be loaded. */
 export type LiburingOutcome =
   | { readonly library: UringLibrary; readonly from: string }
   | { readonly library: undefined; readonly reason: string };
@@ -36,7 +36,7 @@ function ways(directory: string): [string, () => UringLibrary][] {
   if (liburingPath !== undefined) {
     const embedded = liburingPath;
     list.push(
-      // Also works where the temporary directory is read-only or forbids executables.
+      // Loading from a memory file also works where the temporary directory is read-only or mounted noexec.
       ["embedded, through memory", () => openThroughMemory(embedded)],
       ["embedded, through the data directory", () => openThroughDirectory(embedded, directory)],
       ["embedded, through the temporary directory", () => openUringLibrary(embedded)],

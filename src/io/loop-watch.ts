@@ -22,8 +22,8 @@ export interface LoopWatchOrder {
 }
 
 /**
- * Counts checks of a loop, not time. While the process is stopped or the machine is suspended, no checks run. Afterwards, that
- * whole time counts as one check, and the loop runs again, too.
+ * Counts consecutive watchdog checks that found the event loop blocked. It counts checks, not time:
+ * a stopped process or a suspended machine runs no checks, so such a pause counts as only one.
  */
 export class StillLooks {
   #beats = -1;

@@ -4,17 +4,17 @@ import { doublingBounds, type Histogram } from "../lib/histogram.ts";
 import type { Disk } from "../log/mod.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
 
-/** A disk that counts what it does. All counts start at 0 and only grow. */
+/** A disk backend with counters of its I/O operations. All counters start at 0 and only grow. */
 export interface MeasuredDisk extends Disk {
-  /** Number of appends. */
+  /** Number of appends to log files. */
   readonly appends: number;
-  /** Bytes of all appends. */
+  /** Total bytes appended to log files. */
   readonly appendBytes: number;
   /** Number of appends that were synced without an error. */
   readonly syncs: number;
-  /** Number of reads. */
+  /** Number of file reads. */
   readonly reads: number;
-  /** How often work was passed to the kernel or to a thread. */
+  /** Number of I/O submissions to the kernel or to a worker thread. */
   readonly submits: number;
   /** Microseconds from the submission of an append until its completion was seen. */
   readonly syncLatencyUs: Histogram;

@@ -28,7 +28,7 @@ export class OpenFile implements DiskFile {
     attempt(`close ${this.name}`, () => closeSync(this.#descriptor));
   }
 
-  /** The descriptor of a file that one of these disks has opened and that is still open. */
+  /** Returns the descriptor of a `DiskFile`, which must be an `OpenFile` that is still open. */
   static descriptorOf(file: DiskFile): number {
     assert(file instanceof OpenFile, `The file ${file.name} belongs to another disk`);
     // After the file is closed, its descriptor number may belong to another file.

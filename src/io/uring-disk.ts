@@ -56,7 +56,7 @@ interface AppendUnderWay {
   readonly bytes: number;
   readonly position: number;
   readonly started: number;
-  /** Held so that the memory is not freed while the kernel may read it. */
+  /** The append's buffer, referenced here so that it is not freed while the kernel may read it. */
   readonly slab: Uint8Array;
   error: FileError | undefined;
 }
@@ -88,7 +88,7 @@ export class UringDisk implements WatchingDisk {
   #append: AppendUnderWay | undefined;
   readonly #reads = new UringReads(WAKES_MAX, (read) => this.#startRead(read));
   #completions: DiskCompletion[] = [];
-  /** SENDs whose completion was not handled yet, and SENDs whose byte was not received yet. */
+  /** Counts of the SENDs that wake the event loop: those with an unhandled completion, and those with an unread byte. */
   #wakesToReap = 0;
   #wakesToReceive = 0;
   /** Why the ring accepts no more work. */
@@ -329,7 +329,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   #taken(tag: number, result: number): void {
-    // Everything in flight has been answered with an error, or is about to be.
+    // After the ring has failed, ignore completions: all operations in flight get an error.
     if (this.#breakage !== undefined) return;
     if (tag >= FIRST_READ) {
       const slot = (tag - FIRST_READ) >> 1;

@@ -5,12 +5,12 @@ import { assert } from "../lib/assert.ts";
 import type { FileError } from "../log/mod.ts";
 import { asReadError, errnoName } from "./file-errors.ts";
 
-/** A call of `read`. */
+/** A request to read a range of a file into a buffer. */
 export interface ReadRequest {
   readonly name: string;
   readonly descriptor: number;
   readonly position: number;
-  /** Held so that the memory is not freed while the kernel may write to it. */
+  /** The read's buffer, referenced here so that it is not freed while the kernel may write to it. */
   readonly into: Uint8Array;
   readonly address: number;
   readonly length: number;
@@ -28,7 +28,7 @@ export interface ReadUnderWay extends ReadRequest {
   wakesOwed: number;
 }
 
-/** Reads by slot, and reads that wait for a slot. */
+/** Tracks the io_uring reads in flight, one per slot, and queues further reads until a slot is free. */
 export class UringReads {
   readonly #slots: (ReadUnderWay | undefined)[];
   readonly #freeSlots: number[];
@@ -37,8 +37,8 @@ export class UringReads {
   readonly #start: (read: ReadUnderWay) => void;
 
   /**
-   * @param slots Reads that can be in flight at the same time.
-   * @param start Submits one read, from `done` on, with a wake.
+   * @param slots Maximum number of reads in flight.
+   * @param start Submits the rest of a read, from byte `done` on, followed by the SEND that wakes the event loop.
    */
   constructor(slots: number, start: (read: ReadUnderWay) => void) {
     this.#slots = new Array(slots).fill(undefined);
@@ -51,7 +51,7 @@ export class UringReads {
     return this.#waiting.length;
   }
 
-  /** Adds a request, which `startWhile` will start. */
+  /** Queues a read, which `startWhile` will start. */
   add(request: ReadRequest): void {
     this.#waiting.push(request);
   }

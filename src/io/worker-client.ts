@@ -12,7 +12,7 @@ export class WorkerClient {
   readonly #worker: Worker;
   readonly #use: "appends" | "jobs";
   readonly #onDone: (completion: DiskCompletion) => void;
-  /** Tokens of work that is not answered yet, oldest first. */
+  /** Ids of the tasks that the worker has not answered yet, oldest first. */
   #owed: number[] = [];
   #death: FileError | undefined;
   readonly #isGone: Promise<void>;

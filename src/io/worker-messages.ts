@@ -7,7 +7,7 @@ import type { LoopWatchOrder } from "./loop-watch.ts";
 export type ToWorker =
   /** The first message: the data directory, and whether the thread runs at a lower priority. */
   | { readonly kind: "start"; readonly directory: string; readonly yields: boolean }
-  /** Shared memory, to which later appends refer by its number. */
+  /** Registers a shared buffer with the worker. Later appends refer to the buffer by its number. */
   | { readonly kind: "slab"; readonly slab: number; readonly bytes: Uint8Array }
   | {
       readonly kind: "append";

@@ -8,7 +8,7 @@ import { assert } from "./assert.ts";
 const EMPTY = 0;
 const REMOVED = -1;
 const SLOTS_MIN = 64;
-/** Old slots moved per insertion. Since the table doubles, all are moved long before the new half is full. */
+/** Slots rehashed per insertion during a resize. The table doubles, so rehashing ends long before it is full again. */
 const MOVED_PER_INSERT = 16;
 
 interface Slots {
@@ -26,7 +26,7 @@ const newSlots = (count: number): Slots => ({
 /** Maps hashes to addresses: numbers from 0 whose meaning the owner knows. Each address may be inserted only once. */
 export class AddressTable {
   #slots = newSlots(SLOTS_MIN);
-  /** The previous slots, which are being moved into `#slots`. Those before `#moved` are done. */
+  /** During a resize, the old hash table, which is being rehashed into `#slots`. Slots before `#moved` are done. */
   #old: Slots | undefined;
   #moved = 0;
   /** Number of slots that are not empty, removed ones included. */
@@ -106,7 +106,7 @@ export class AddressTable {
   #grow(): void {
     this.#old = this.#slots;
     this.#moved = 0;
-    // When most used slots are removed ones, a new table of the same size is enough.
+    // When most used slots are tombstones, rehashing into a table of the same size is enough.
     const isCrowded = this.#size * 2 > this.#slots.addresses.length;
     this.#slots = newSlots(this.#slots.addresses.length * (isCrowded ? 2 : 1));
     this.#used = 0;
@@ -120,7 +120,7 @@ export class AddressTable {
     for (; this.#moved < end; this.#moved++) {
       const address = old.addresses[this.#moved] as number;
       if (address <= EMPTY) continue;
-      // Marked as removed, not as empty: searches must continue past this slot.
+      // Leave a tombstone instead of an empty slot: lookups must probe past this slot.
       old.addresses[this.#moved] = REMOVED;
       this.#place(this.#slots, old.hashes[this.#moved] as number, address - 1);
     }

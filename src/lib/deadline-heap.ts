@@ -58,7 +58,7 @@ export class DeadlineHeap {
     this.#addresses[place] = address;
   }
 
-  /** The address at a position from 0 to `size`. */
+  /** The item address of the deadline at a heap position below `size`. */
   addressAt(place: number): number {
     return this.#addresses[place] as number;
   }
@@ -102,7 +102,7 @@ export class DeadlineHeap {
     return due;
   }
 
-  /** Inserts a deadline at `place` or above: it changes places with parents that are later. */
+  /** Inserts a deadline at heap position `place`, and sifts it up past later deadlines. */
   #rise(place: number, deadlineMs: number, address: number): void {
     let at = place;
     while (at > 0) {
@@ -114,7 +114,7 @@ export class DeadlineHeap {
     this.#put(at, deadlineMs, address);
   }
 
-  /** Inserts a deadline at `place` or below: it changes places with children that are sooner. */
+  /** Inserts a deadline at heap position `place`, and sifts it down past earlier deadlines. */
   #sink(place: number, deadlineMs: number, address: number): void {
     let at = place;
     for (;;) {

@@ -10,7 +10,7 @@ const DOUBLE_CHARS = 15;
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 const INTEGER = /^-?\d+$/;
 
-/** A finite number. A double stands for the shortest text that JavaScript shows for it. */
+/** A finite number of any precision. A double counts as the shortest decimal that JavaScript prints for it. */
 export type Numeric = number | bigint | Decimal;
 
 const raw = (text: string): unknown =>
@@ -110,7 +110,7 @@ export function exactNumber(source: string): Numeric | undefined {
   const shortest = String(double);
   if (shortest === source) return double;
   if (!Number.isFinite(double)) return undefined;
-  // Texts without an exponent are equal if their numbers are, apart from zeros at the end.
+  // Without an exponent, two spellings of the same decimal differ only in trailing zeros.
   let end = source.length;
   while (source[end - 1] === "0") end -= 1;
   const digits = source.slice(0, end);

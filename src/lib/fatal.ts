@@ -26,7 +26,7 @@ export const EXIT_CODES = {
   address_in_use: 69,
 } as const;
 
-/** A named reason to stop. */
+/** The name of a fatal error, which determines the exit status. */
 export type FatalReason = keyof typeof EXIT_CODES;
 
 /** An error that ends the process. `main` exits with the status that belongs to its reason. */

@@ -27,7 +27,7 @@ const LONG_NUMBER = /[\d.]{16,}(?:[eE][+-]?\d+)?|\d[eE][+-]?\d{3,}/g;
 
 type Reviver = (key: string, value: unknown, context?: { readonly source?: string }) => unknown;
 
-/** Replaces numbers by their exact value, except decimals if `keepsDecimals` is false. */
+/** Creates a `JSON.parse` reviver that keeps all digits of integers, and of decimals if `keepsDecimals` is true. */
 const exactReviver =
   (keepsDecimals: boolean): Reviver =>
   (_, value, context) => {
@@ -59,7 +59,7 @@ function hasInexactNumber(text: string): boolean {
 }
 
 function parse(text: string, needsCare: boolean, reviver: Reviver): Json {
-  // A short text cannot be nested deeply.
+  // Skip the depth check for JSON that is too short to exceed the nesting limit.
   if (text.length > 2 * JSON_DEPTH_MAX && depthOf(text) > JSON_DEPTH_MAX)
     throw new SyntaxError(`Nested deeper than ${JSON_DEPTH_MAX}`);
   return needsCare
@@ -128,7 +128,7 @@ const SPACE = /[\t\n\r ]*/y;
 /** Position at which a text stops being valid JSON; undefined when it is valid. Bun's own parser does not tell it. */
 export function jsonErrorAt(text: string): number | undefined {
   const open: string[] = [];
-  // What is allowed next: a value, a key, what follows a key, or what follows a value.
+  // The JSON token that may come next: a value, a key, a colon, or a comma or closing bracket.
   let wants: "value" | "first" | "key" | "colon" | "next" = "value";
   let at = 0;
   const skipSpace = (): number => {

@@ -7,19 +7,19 @@ const IS_PAUSED = 1;
 const REQUEST = 2;
 const PART = 3;
 const HEAD_BYTES = 16;
-/** Each name is written once, into a slot of its own: a length, then UTF-8. Slot 0 is the empty name. */
+/** Each route or phase name has a slot in the shared memory: a length, then UTF-8. Slot 0 is the empty name. */
 const NAME_BYTES = 64;
 const NAMES = 512;
 
 /** The state of an event loop, as the watchdog thread reads it. */
 export interface LoopState {
-  /** Increases with every call of `beat`. */
+  /** The event loop's heartbeat counter, which `beat` increments. */
   readonly beats: number;
   /** Whether the loop may be blocked, because the node is running a long task on purpose. */
   readonly isPaused: boolean;
   /** Route of the last request that has begun; empty when there was none. */
   readonly request: string;
-  /** The part of the replica's turn that is running; empty between turns. */
+  /** The running phase of the replica's loop; empty between two iterations. */
   readonly part: string;
 }
 

@@ -1,13 +1,13 @@
-// Lets a long walk over sorted lists see them as they were when it began, though they change between its steps. Code that is
-// about to change an item first calls `mustSee`, and shows the walk the old item if the answer is true. The lists are not copied.
+// Gives an incremental scan of sorted lists a snapshot view, without copying the lists, though they change between its steps.
+// Code that is about to change a list item first calls `mustSee`, and passes the old item to the scan if the answer is true.
 
-/** The position of one walk, and the items ahead of it that have changed since it began. It goes by list number, then by key. */
+/** The cursor of a snapshot scan, ordered by list number and key, and the items ahead of it that have since changed. */
 export class Moment {
   #list = -1;
   #key = "";
   readonly #changed = new Set<string>();
 
-  /** Whether the walk must be shown an item before it changes: true for the first change of an item that the walk has not reached. */
+  /** Whether a snapshot scan needs an item's old value: true at the first change of an item that it has not reached. */
   mustSee(list: number, key: string): boolean {
     if (list < this.#list || (list === this.#list && key <= this.#key)) return false;
     const name = `${list} ${key}`;
@@ -17,8 +17,8 @@ export class Moment {
   }
 
   /**
-   * Moves the walk to an item. Returns whether the walk should read the item: not if it has changed since the walk began, because
-   * the walk was shown the old item then.
+   * Moves the cursor of a snapshot scan to an item. Returns whether the scan should read the item:
+   * false if the item has changed since the scan began, because the scan got the old value then.
    */
   pass(list: number, key: string): boolean {
     this.#list = list;

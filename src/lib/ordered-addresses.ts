@@ -9,7 +9,7 @@ interface Block {
   count: number;
 }
 
-/** Compares the item at an address with the wanted one: negative when it comes before it, 0 when it is equal. */
+/** Compares the item at an address with the search key: negative when the item sorts first, 0 when they are equal. */
 export type Compare = (address: number) => number;
 
 /** A sorted list of addresses. The owner compares their items, of which no two may be equal. */
@@ -61,7 +61,7 @@ export class OrderedAddresses {
     return this.from(() => 1);
   }
 
-  /** All addresses in order, for the last time: the list must not be used afterwards. Subtracts its memory from the counter. */
+  /** Yields all addresses in order and subtracts the list's memory from the counter. The list must not be used afterwards. */
   *drain(): Iterable<number> {
     for (const { addresses, count } of this.#blocks) {
       for (let i = 0; i < count; i++) yield addresses[i] as number;
@@ -78,7 +78,7 @@ export class OrderedAddresses {
     } else if (block.count === this.#blockAddressesMax) {
       const isAtEnd = this.#place === block.count;
       if (isAtEnd) {
-        // Keys that arrive in order fill whole blocks.
+        // Start a new block instead of splitting, so that keys inserted in ascending order fill whole blocks.
         block = this.#append(this.#block + 1);
         this.#place = 0;
       } else block = this.#split(block);
@@ -152,7 +152,7 @@ export class OrderedAddresses {
   }
 
   #append(at: number): Block {
-    // A block after a full one will grow as large. The first block of a list may stay small.
+    // A list's first block starts small. Later blocks get the full capacity at once, since they are likely to fill up.
     const capacity = this.#blocks.length === 0 ? 2 : this.#blockAddressesMax;
     const block = { addresses: new Float64Array(capacity), count: 0 };
     this.#memory.bytes += block.addresses.byteLength;

@@ -45,8 +45,8 @@ export class Prng {
   }
 
   /**
-   * Another sequence. It depends only on this one's seed and the salt, not on how many numbers were drawn here: an additional
-   * draw in one part of a simulation does not change the other parts.
+   * Derives an independent generator from this generator's seed and a salt, regardless of how many numbers were drawn.
+   * So an additional draw in one part of a simulation does not change the other parts.
    */
   fork(salt: string): Prng {
     let mixed = this.#seed;

@@ -21,8 +21,8 @@ export function secretHash(
   let v3 = high ^ 0x74_65_64_62;
   const { length } = bytes;
   const whole = length >>> 2;
-  // A single loop without closures, which would move these numbers to memory. It handles the number, whole words, the rest, and
-  // three final rounds.
+  // One loop hashes `number`, the whole words and the remaining bytes, and runs the three final rounds.
+  // It uses no closures, which would move the hash state from registers to memory.
   for (let i = number === undefined ? 0 : -1; i < whole + 4; i++) {
     let word = 0;
     if (i < 0) word = number ?? 0;

@@ -45,7 +45,7 @@ class Block {
 
 /** The side of a queue that writes. `begin` a frame, fill in its numbers and bytes at once, and `publish`. */
 export class QueueWriter {
-  /** The numbers of the current frame start at `at`, its bytes at `from`. */
+  /** The current frame's numeric fields start at `numbers[at]`, and its payload at byte `from`. */
   numbers: Float64Array;
   at = 0;
   bytes: Uint8Array;

@@ -7,7 +7,7 @@
 import { assert } from "./assert.ts";
 import { viewOf } from "./bytes.ts";
 
-/** Sizes of an arena. */
+/** The page size of a slot allocator, and the largest slot that may share a page. */
 export interface ArenaTuning {
   /** Bytes of a page of memory, which slots of one size share. */
   readonly pageBytes: number;
@@ -15,7 +15,7 @@ export interface ArenaTuning {
   readonly sharedSlotBytesMax: number;
 }
 
-/** The smallest slot: the fixed part of a key, and 16 bytes more. */
+/** The smallest slot size: the fixed-size header of a stored key, plus 16 bytes. */
 const SLOT_BYTES_MIN = 48;
 const OWN_PAGE_GRAIN = 4096;
 /** An address is a page's number times this, plus a position in the page. */
@@ -56,13 +56,13 @@ export class SlotArena {
   readonly #sizes = new Map<number, SlotSize>();
   /** Size classes that may have too many free slots. */
   readonly #sparse = new Set<SlotSize>();
-  /** Memory of a freed shared page, kept for the next one. */
+  /** The buffer of a freed page, kept for reuse by the next page that holds several slots. */
   #spare: Uint8Array | undefined;
   /** The page that is being emptied, and the position up to which it was searched. */
   #emptying: Page | undefined;
   #emptyingAt = 0;
   #pageBytes = 0;
-  /** Page of the last `seek`, and the position in it. */
+  /** The page of the slot that `seek` selected last, and the slot's position in that page. */
   bytes: Uint8Array = new Uint8Array(0);
   view: DataView = viewOf(this.bytes);
   at = 0;

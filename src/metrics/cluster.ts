@@ -18,7 +18,7 @@ const PEER_STATES = ["probe", "replicate", "snapshot", "unknown"] as const;
 /** Creates the metrics of the cluster. */
 export function createHaMetrics(node: () => Pick<NodeProbe, "cluster">): Metrics {
   const registry = new Registry();
-  // The source is read once per scrape, so that all series show the same moment.
+  // The cluster's state is read once per scrape, so that all series show the same moment.
   let seen: ClusterNumbers | undefined;
   const read = (): ClusterNumbers => {
     seen ??= node().cluster();

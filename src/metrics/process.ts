@@ -38,7 +38,7 @@ export function processMetrics(): readonly Metric[] {
     gauge("process_resident_memory_bytes", "Memory the process occupies.", () =>
       process.memoryUsage.rss(),
     ),
-    // These values cost nothing to read. Bun's `heapStats` offers more, but blocks the process while it walks over all objects.
+    // The heap gauges are cheap to read. Bun's `heapStats` has more detail, but blocks the process while it walks the heap.
     gauge(
       "ayder_heap_used_bytes",
       "Memory that objects used after the last garbage collection, including their memory outside the heap.",

@@ -6,7 +6,7 @@ import type { HttpServer } from "../http/mod.ts";
 import { processMetrics } from "./process.ts";
 import { counter, counters, gauge, gauges, histograms, type Sample } from "./series.ts";
 
-/** What metrics read at each scrape. */
+/** The components whose counters are read at each Prometheus scrape. */
 export interface MetricsSources {
   readonly version: string;
   readonly http: Pick<HttpServer, "probe">;
@@ -137,7 +137,7 @@ const httpMetrics = ({ http }: MetricsSources) => [
 
 type Traffic = ReturnType<HttpServer["probe"]["traffic"]>;
 
-/** One sample for each of the first topics, and one for all others together, which limits the size of a scrape. */
+/** One sample per topic up to the series limit, and one for all other topics together, to keep a scrape small. */
 function* perTopic(
   { http, node }: MetricsSources,
   topicsMax: number,
@@ -204,7 +204,7 @@ type QueueSample = NonNullable<
   ReturnType<NodeProbe["queues"]> extends Iterable<infer S> ? S : never
 >;
 
-/** Samples of the first queues, which limits the size of a scrape. */
+/** Samples per work queue, for a limited number of queues, to keep a scrape small. */
 function* perQueue(
   { node }: MetricsSources,
   queuesMax: number,

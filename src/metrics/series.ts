@@ -6,11 +6,11 @@ import type { Histogram } from "../lib/histogram.ts";
 /** Labels of a sample. */
 export type Labels = Readonly<Record<string, string | number>>;
 
-/** One number of a metric. */
+/** One sample of a Prometheus metric: a value with its labels. */
 export interface Sample {
   readonly value: number;
   readonly labels: Labels;
-  /** Set when it differs from the name of the metric, as for the parts of a histogram. */
+  /** The sample's name, if it differs from the metric's name, as for a histogram's `_bucket`, `_sum` and `_count`. */
   readonly metricName?: string;
 }
 

@@ -36,7 +36,7 @@ export const FLAG_URGENT = 4;
 /** Priority of a message. */
 export type Priority = "urgent" | "bulk";
 
-/** What is wrong with received bytes. */
+/** The reasons for which a frame from a peer is invalid. */
 export type FrameFault =
   "bad_length" | "bad_kind" | "bad_sequence" | "bad_piece" | "bad_checksum" | "bad_tag";
 

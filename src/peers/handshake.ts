@@ -34,7 +34,7 @@ export const REFUSAL_REASONS = [
 /** A reason for which a peer connection is refused. */
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 
-/** What a side knows before the handshake begins. */
+/** The inputs of a peer handshake: this node's identity, and the means to authenticate the other node. */
 export interface HandshakeInput {
   readonly me: PeerHello;
   readonly versions: VersionRange;
@@ -81,7 +81,7 @@ export class DiallerHandshake {
     this.#hello = helloOf(input, to);
   }
 
-  /** The first bytes to send. */
+  /** Returns the encoded hello message, which opens the handshake. */
   start(): Uint8Array {
     return this.#hello;
   }

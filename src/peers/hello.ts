@@ -149,7 +149,7 @@ function decodeHello(body: Uint8Array): Word | undefined {
   if (body.length < textsAt) return undefined;
   const view = viewOf(body);
   const versions = { minimum: view.getUint16(1, true), maximum: view.getUint16(3, true) };
-  // Version 0.1.0 sends five texts.
+  // The hello of Ayder 0.1.0 has only five string fields instead of eight.
   const texts = textsOf(body, textsAt, 8) ?? textsOf(body, textsAt, 5);
   if (texts === undefined) return undefined;
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;

@@ -14,7 +14,7 @@ export interface LinkEnd {
   readonly reason: RefusalReason | "closed" | "silent" | "replaced" | "let_go" | "unreachable";
   /** Whether the peer refused this node, rather than the other way round. */
   readonly isTheirs?: boolean;
-  /** Details of the reason: a fault, an error code. */
+  /** Details of why the connection ended, such as the kind of invalid frame or a socket error code. */
   readonly detail?: string | undefined;
   /** Node id that the other side has claimed, without a proof. */
   readonly claimed?: string | undefined;
@@ -31,7 +31,7 @@ export interface LinkEvents {
   ended(link: Link, end: LinkEnd): void;
 }
 
-/** The handshake of either side. */
+/** The handshake state machine of either the connecting or the accepting node. */
 interface Handshake {
   receive(word: Word, body: Uint8Array): HandshakeStep;
 }

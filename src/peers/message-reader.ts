@@ -90,7 +90,7 @@ export class MessageReader {
     }
   }
 
-  /** The header is complete: checks whether this frame may come now, and finds the place for its payload. */
+  /** Validates a complete frame header against the expected sequence, and selects the buffer for the frame's payload. */
   #begin(): FrameFault | undefined {
     const length = this.#view.getUint32(0, true);
     if (length > PIECE_BYTES_MAX) return "bad_length";

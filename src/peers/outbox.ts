@@ -23,7 +23,7 @@ import {
 
 /** Limit of unsent bytes per priority. An `urgent` message must fit within it. A `bulk` message may exceed it once. */
 export const UNSENT_BYTES_MAX = 1_048_576;
-/** Bytes that are passed to the kernel at once: one piece, or many small messages together. */
+/** Bytes per socket write: one fragment of a large message, or many small messages together. */
 const RUN_BYTES = PIECE_BYTES_MAX;
 /** Size of the buffers for small messages. */
 const CHUNK_BYTES = 65_536;
@@ -117,7 +117,7 @@ class FrameQueue {
     if (chunk.start < chunk.end || this.chunks[0] !== chunk) return;
     chunk.start = 0;
     chunk.end = 0;
-    // A small buffer stays in place and is filled again.
+    // If the queue's only buffer is a small one, keep it for the next messages.
     if (chunk.bytes.length === CHUNK_BYTES && this.chunks.length === 1) return;
     this.chunks.shift();
     if (chunk.bytes.length <= SPARE_BYTES_MAX) this.#spare = chunk;
@@ -214,7 +214,7 @@ export class Outbox {
     if (queue.unsent === 0 || this.isExhausted) return undefined;
     let chunk = queue.chunks[0];
     if (chunk !== undefined && chunk.start === chunk.end) {
-      // This buffer was kept for reuse, but was too small for the next message.
+      // Drop an empty buffer that was kept for reuse but was too small for the next message.
       queue.chunks.shift();
       chunk = queue.chunks[0];
     }

@@ -24,12 +24,12 @@ export interface SocketsOptions {
   readonly otherSecret?: string | undefined;
 }
 
-/** The owner of the connections. */
+/** The callbacks through which the sockets report to the transport. */
 export interface SocketsOwner {
   readonly events: LinkEvents;
   /** Runs the handler of a socket event. */
   readonly run: (act: () => void) => void;
-  /** What this node says about itself; undefined while it accepts no handshake. */
+  /** This node's identity for the handshake; undefined while it accepts no handshake. */
   readonly me: () => PeerHello | undefined;
   readonly isPeer: (nodeId: string) => boolean;
   /** Called for a new connection from this address, whose sender is not identified yet. */
@@ -111,8 +111,8 @@ export class Sockets {
             if (tls === undefined) this.#greetStranger(link, undefined);
           },
           handshake: (socket, _isDone, error) => {
-            // The second argument cannot be used: it is true even for a certificate of an unknown authority. Only `authorized`
-            // tells that.
+            // Check `socket.authorized`: the success argument of Bun's TLS handshake callback is true
+            // even for a certificate of an unknown authority.
             if (!socket.authorized) refuseCertificate(socket.data, codeOf(error));
             else this.#greetStranger(socket.data, namesIn(socket.getPeerCertificate()));
           },

@@ -65,7 +65,7 @@ export class ClusterTransport implements Transport {
   #lastIndex: () => number = () => 0;
   #inbox: Delivery[] = [];
   #inboxBytes = 0;
-  /** Above 0 while a method runs: `onWake` must not be called from inside a method. */
+  /** Nesting depth of calls into the transport. `onWake` must not be called while the depth is above 0. */
   #depth = 0;
   #isWakeOwed = false;
   #isFlushOwed = false;
@@ -225,7 +225,7 @@ export class ClusterTransport implements Transport {
     return Promise.resolve();
   }
 
-  // -- connections
+  // -- Opening, accepting and closing peer connections
 
   #accept(link: Link, address: string): void {
     this.#strangers.add(link, address);
@@ -277,7 +277,7 @@ export class ClusterTransport implements Transport {
     peer.hello = hello;
     this.#inbox.push({ kind: "connected", from: hello });
     this.#logger.info("connected_from", { peer: hello.nodeId, url: hello.httpUrl });
-    // The peer can be reached: do not wait for the next attempt to dial it, nor for a reply that was lost.
+    // The peer has connected to us, so it is up: dial it now instead of waiting for the backoff or a stuck attempt.
     const { outgoing } = peer;
     if (outgoing?.isAttached === false && performance.now() - outgoing.startedMs > LASTING_MS)
       outgoing.end({ reason: "unreachable" });
@@ -313,7 +313,7 @@ export class ClusterTransport implements Transport {
     if (isRefusal && !isTheirs) this.#refusals[reason as RefusalReason] += 1;
     const direction = link.side === "dialler" ? "to" : "from";
     const peer = link.peer?.nodeId ?? link.target ?? end.claimed;
-    // An unidentified client may claim any id, and a new one each time: that must not count as a new kind of warning.
+    // Log unknown node ids as "stranger": a client could otherwise evade the warning rate limit with ever new ids.
     const known = peer !== undefined && this.#peers.has(peer) ? peer : "stranger";
     const fields = { peer: known, direction, ...(detail !== undefined && { detail }) };
     const nowMs = performance.now();
@@ -330,7 +330,7 @@ export class ClusterTransport implements Transport {
     }
   }
 
-  // -- turns of the loop
+  // -- Waking the replica, and the timer for reconnects, timeouts and keep-alives
 
   /** Runs the handler of a socket or timer event. Wakes the owner once, when everything that has arrived is parsed. */
   #event(act: () => void): void {
@@ -370,7 +370,7 @@ export class ClusterTransport implements Transport {
     });
   };
 
-  /** Does everything that is due, and sets the timer for what comes next. */
+  /** Handles the reconnects, timeouts and keep-alives that are due, and sets the timer for the next one. */
   #tick(): void {
     const nowMs = performance.now();
     const isLate = nowMs - this.#nextAliveMs > this.#times.aliveMs / 2;

@@ -168,7 +168,7 @@ async function buildLiburing(architecture: Architecture, out: string): Promise<v
 async function fetchLiburing(work: string): Promise<string> {
   const system = await Bun.file("/etc/os-release").text();
   const release = /^VERSION_CODENAME=(\w+)/m.exec(system)?.[1];
-  // The mirror that this machine's apt uses. This prints addresses only and touches neither lists nor network.
+  // Find the Debian mirror that this machine uses. `--print-uris` touches neither the package lists nor the network.
   const addresses = await $`apt-get update --print-uris`.quiet().text();
   const mirror = new RegExp(`^'(.*)/dists/${release}/InRelease'`, "m").exec(addresses)?.[1];
   if (mirror === undefined) {

@@ -50,7 +50,7 @@ function threadTimes(pid: number): Map<number, number> {
       const cpu = parseProcessStat(readFileSync(`/proc/${pid}/task/${thread}/stat`, "latin1"));
       if (cpu !== undefined) times.set(Number(thread), cpu.user + cpu.system);
     } catch {
-      // The thread has ended.
+      // The thread has exited since its process's threads were listed.
     }
   }
   return times;

@@ -27,14 +27,14 @@ const HEADER = ["queue", "jobs/s", "p50 ms", "p99 ms"];
 const SINGLES = 300;
 const PAUSE_MS = 3;
 
-/** Figures of one run. */
+/** Throughput and latency of one queue system in one run. */
 interface Figures {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-/** A queue under measurement. */
+/** The operations that the benchmark needs from a work queue, in Ayder or BullMQ. */
 interface Candidate extends AsyncDisposable {
   /** Enqueues several jobs at once. */
   add(names: readonly string[]): Promise<void>;

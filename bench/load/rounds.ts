@@ -24,12 +24,12 @@ export function demandGood(result: LoadResult): LoadResult {
 /** A server or build under measurement. */
 export interface Contender<S extends Slice> {
   readonly name: string;
-  /** Name of the contender to compare with. Default: the first one. */
+  /** Name of the server or build that this one is compared with. Default: the first in the list. */
   readonly against?: string;
   readonly slice: () => Promise<S>;
 }
 
-/** The median and best figures of one contender. */
+/** The median and best figures of one measured server or build. */
 export interface Standing {
   readonly name: string;
   readonly medianPerSecond: number;
@@ -48,7 +48,7 @@ export interface Standing {
   readonly cpuRatio: number;
 }
 
-/** Runs all contenders once in each round. Each round starts with another contender. */
+/** Measures every server or build once in each round. Each round starts with a different one. */
 export async function runRounds<S extends Slice>(
   contenders: readonly Contender<S>[],
   rounds: number,

@@ -31,7 +31,7 @@ export interface SlowReply {
   readonly parts: Parts;
 }
 
-/** Pauses of one component, sorted by their ends. */
+/** The pauses from one source, such as the garbage collector, sorted by their end times. */
 export class Pauses {
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
@@ -102,7 +102,7 @@ export class Pauses {
   }
 }
 
-/** The observed pauses of all components. */
+/** All pauses observed during a benchmark, by source: the machine, the node and the load generator. */
 export interface Seen {
   /** Periods in which the processors ran at a fraction of their speed. */
   readonly slowdowns: Pauses;
@@ -126,7 +126,7 @@ export const CAUSES = {
   outside: "outside of the node: sockets, or the event loop of the node or generator",
 } as const;
 
-/** A key of `CAUSES`. */
+/** The cause of a slow reply: a key of `CAUSES`. */
 export type Cause = keyof typeof CAUSES;
 
 /** Slow replies that arrived together. They have one cause, because the later writes had to wait for the earlier ones. */
@@ -134,7 +134,7 @@ export interface Episode {
   readonly cause: Cause;
   readonly fromMs: number;
   readonly writes: number;
-  /** The highest latency, from the intended send time. */
+  /** The highest latency in this group of slow replies, from the intended send time. */
   readonly worstMs: number;
   /** The highest latency from the actual send time. The following fields break this latency down by component. */
   readonly serviceMs: number;

@@ -144,7 +144,7 @@ async function stream(
   const cpu = process.cpuUsage();
   const started = performance.now();
   const pump = (): void => {
-    // Like a replica, send only some messages in each turn.
+    // Like a replica, send a limited number of messages in each turn of the event loop.
     for (let i = 0; i < 256 && sent < count; i++) {
       if (!from.send("other", "bulk", [message])) break;
       sent += 1;

@@ -17,7 +17,7 @@ export interface Dialogue {
   readonly port: number;
   /** Sets up the session. Resolves when the server accepts requests. */
   greet(wire: Wire): Promise<void>;
-  /** One request, and the number of replies to it. */
+  /** The bytes of the request to repeat, and the number of replies that the server sends for it. */
   readonly request: Uint8Array;
   readonly repliesPerRequest: number;
   readonly reader: ReplyReader;

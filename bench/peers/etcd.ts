@@ -20,7 +20,7 @@ export interface RunningEtcd extends RunningPeer {
   readonly pids: readonly number[];
 }
 
-/** Writes to a single key, without batches. */
+/** etcd as a benchmarked system. The load writes to a single key, without batches. */
 export const etcd = {
   name: "etcd",
   durability: "written to the log and synced, on a majority",

@@ -34,7 +34,7 @@ export interface PeerWay {
   slice(work: PeerWork): Promise<PeerSlice>;
 }
 
-/** A running system. */
+/** A benchmarked system (Ayder, etcd, Redis, ...) whose nodes are running. */
 export interface RunningPeer extends AsyncDisposable {
   readonly version: string;
   /** Command line of one node, and the settings that determine its durability. */

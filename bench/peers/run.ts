@@ -34,7 +34,7 @@ const { values } = parseArgs({
   },
 });
 
-/** One kind of load on a number of nodes. */
+/** One section of the comparison: a kind of load and a number of nodes. */
 interface Section {
   readonly key: string;
   readonly title: string;
@@ -72,7 +72,7 @@ const ALL: readonly Section[] = [
   },
 ];
 
-/** Summary of all rounds of one contender. */
+/** The results of one system and protocol, summarised over all rounds. */
 interface Standing {
   readonly name: string;
   readonly recordsPerSecond: number;

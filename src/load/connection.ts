@@ -1,11 +1,11 @@
-// The common parts of HTTP/1.1 and HTTP/2 connections: the data of a run, and the socket.
+// The common parts of HTTP/1.1 and HTTP/2 connections: the shared state of a load test, and the socket.
 
 import type { Socket } from "bun";
 import type { Pacer } from "./pacer.ts";
 import type { Tally } from "./tally.ts";
 import type { Work } from "./work.ts";
 
-/** The data that all connections of one run share. */
+/** The server address and the state that all connections of one load test share. */
 export interface Run {
   readonly hostname: string;
   readonly port: number;
@@ -56,7 +56,7 @@ export class Outbox {
   #socket: Socket<SocketUser> | undefined;
   #left: Uint8Array | undefined;
 
-  /** Starts again with a new socket; without one, data is discarded. */
+  /** Switches the send buffer to a new socket. While there is no socket, written data is discarded. */
   attach(socket: Socket<SocketUser> | undefined): void {
     this.#socket = socket;
     this.#left = undefined;
@@ -76,7 +76,7 @@ export class Outbox {
     if (taken >= 0 && taken < bytes.length) this.#left = bytes.subarray(taken);
   }
 
-  /** Continues when the kernel accepts more data. @returns true when everything is written. */
+  /** Writes the buffered bytes once the socket is writable again. @returns true when everything is written. */
   drain(): boolean {
     const left = this.#left;
     this.#left = undefined;

@@ -27,8 +27,7 @@ export class Http1Connection implements Lane, SocketUser {
   readonly #body: ReplyBody | undefined;
   #reply: Http1Reply;
   #request: Uint8Array;
-  // "waiting": the pacer has the lane; "busy": a request is in flight; "new": neither, before the first open and after a
-  // loss.
+  // "waiting": idle until the next request is due; "busy": a request is in flight; "new": not yet connected, or reconnecting.
   #state: "new" | "waiting" | "busy" = "new";
   #isOpen = false;
   #intended = 0;

@@ -14,7 +14,7 @@ export class Http2Outgoing {
   #isFlushDue = false;
   #isAttached = false;
 
-  /** Starts again with a new socket, or stops without one. */
+  /** Sends further frames to a new socket; `undefined` stops sending. */
   attach(socket: Socket<SocketUser> | undefined): void {
     this.#outbox.attach(socket);
     this.#isAttached = socket !== undefined;
@@ -41,7 +41,7 @@ export class Http2Outgoing {
     if (this.#outbox.isBlocked) this.#buffer = new Uint8Array(BUFFER_BYTES);
   }
 
-  /** Continues when the kernel accepts more data. */
+  /** Writes the buffered frames once the socket is writable again. */
   drain(): void {
     if (this.#outbox.drain()) this.flush();
   }

@@ -35,7 +35,7 @@ export function setStream(bytes: Uint8Array, at: number, stream: number): void {
 
 /** The state of one request. The connection reads and writes its fields. */
 export class Http2Stream implements Lane {
-  /** As in `Http1Connection`: "waiting": the pacer has the lane; "busy": a request is in flight; "new": neither. */
+  /** "waiting": idle until the next request is due; "busy": a request is in flight; "new": neither. */
   state: "new" | "waiting" | "busy" = "new";
   id = 0;
   status = 0;

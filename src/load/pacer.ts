@@ -1,10 +1,10 @@
 // Decides when an idle lane (a connection or an HTTP/2 stream) sends its next request. At saturation: at once. At a fixed rate:
 // by a schedule that does not depend on replies, so that a stall of the server counts in full (no coordinated omission).
 
-// Free entries at the front of the queue before the queue is compacted.
+// Number of consumed entries at the front of the queue of idle connections before its array is compacted.
 const TAKEN_MAX = 1024;
 
-// While all lanes are busy, the timer can wait longer: the next reply triggers `tick`.
+// Timer delay while all connections or streams are busy. It can be long, because the next reply also triggers `tick`.
 const ALL_BUSY_WAIT_MS = 10;
 
 /** A slot for one request at a time: a connection, or a stream of one. */
@@ -17,11 +17,11 @@ export interface Lane {
 export interface Pacer {
   /** Starts to send requests that are due before `until`. Requests that are late are still sent afterwards. */
   start(now: number, until: number): void;
-  /** Receives a lane without a request in flight: after connecting, and after each reply. */
+  /** Takes an idle connection or stream, to schedule its next request. Called after connecting and after each reply. */
   idle(lane: Lane, now: number): void;
 }
 
-/** Sends as soon as a lane is idle, until the connections are closed. */
+/** Sends the next request as soon as a connection or stream is idle, until the connections are closed. */
 export class SaturationPacer implements Pacer {
   readonly #waiting: Lane[] = [];
   #running = false;
@@ -38,7 +38,7 @@ export class SaturationPacer implements Pacer {
 }
 
 /**
- * Sends request number n at start + n / rate, or later if no lane is idle. Its latency counts from the scheduled time in
+ * Sends request number n at start + n / rate, or later if no connection is idle. Its latency counts from the scheduled time in
  * both cases.
  */
 export class RatePacer implements Pacer {
@@ -50,7 +50,7 @@ export class RatePacer implements Pacer {
   #until = Number.POSITIVE_INFINITY;
   #issued = 0;
 
-  /** @param ratePerSecond Requests per second over all lanes. */
+  /** @param ratePerSecond Requests per second over all connections and streams. */
   constructor(ratePerSecond: number) {
     this.#intervalMs = 1000 / ratePerSecond;
   }

@@ -37,7 +37,7 @@ export function parseProcessStat(line: string): CpuTime | undefined {
   return { user: user * MICROSECONDS_PER_TICK, system: system * MICROSECONDS_PER_TICK };
 }
 
-/** The total of several processes. A process that has ended counts as 0. */
+/** The total CPU time of several processes. A process that has ended counts as 0. */
 export function readProcessesCpu(pids: readonly number[]): CpuTime {
   const sum = { user: 0, system: 0 };
   for (const pid of pids) {

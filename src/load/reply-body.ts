@@ -5,14 +5,14 @@ import type { ReplyReading, ReplyTimes, Work } from "./work.ts";
 const ENDING_BYTES_MAX = 256;
 const LINE_FEED = 10;
 
-/** The body of one reply at a time. */
+/** Collects the last bytes or the line count of a reply's body. Reused for one reply after the other. */
 export class ReplyBody {
   readonly #work: Work;
   readonly #ending = Buffer.alloc(ENDING_BYTES_MAX);
   #endingLength = 0;
   #lines = 0;
 
-  /** @returns undefined when the work does not need the bodies of replies. */
+  /** Creates the collector of reply bodies for a workload; undefined if the workload ignores the bodies. */
   static of(work: Work): ReplyBody | undefined {
     return work.readReply === undefined && work.countLines !== true
       ? undefined
@@ -23,7 +23,7 @@ export class ReplyBody {
     this.#work = work;
   }
 
-  /** Adds the next chunk. */
+  /** Adds the next received chunk of the reply's body. */
   add(bytes: Uint8Array, start: number, end: number): void {
     if (this.#work.countLines === true) {
       let lines = 0;
@@ -50,7 +50,7 @@ export class ReplyBody {
     return lines;
   }
 
-  /** Evaluates the end of a complete 2xx reply and discards it. */
+  /** Passes the last bytes of a complete 2xx reply to the workload's `readReply`, and discards them. */
   read(times: ReplyTimes): ReplyReading | undefined {
     const text = this.#ending.toString("latin1", 0, this.#endingLength);
     this.clear();

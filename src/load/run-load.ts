@@ -13,7 +13,7 @@ const DRAIN_MS_MAX = 2000;
 const DRAIN_POLL_MS = 5;
 const WATCH_MS = 250;
 
-/** The options of a run. */
+/** The options of a load test: the server, the workload, the connections and the duration. */
 export interface LoadOptions {
   /** `http://host:port`, or `https:` for HTTP/1.1. */
   readonly url: string;
@@ -33,11 +33,11 @@ export interface LoadOptions {
   readonly isSpinning?: boolean;
   /** Processes on this machine whose total CPU time is measured. */
   readonly serverPids?: readonly number[];
-  /** Called every `WATCH_MS` with the progress. */
+  /** Called every `WATCH_MS` with the progress of the load test. */
   readonly watch?: (seen: LoadProgress) => void;
 }
 
-/** The progress since the measurement began. */
+/** The progress of a load test since the end of its warm-up. */
 export interface LoadProgress {
   /** The elapsed fraction of the measurement; 0 during the warm-up. */
   readonly share: number;
@@ -57,7 +57,7 @@ export interface CpuFigures {
   readonly cores: number;
 }
 
-/** The results of a run. Times are in milliseconds unless stated otherwise. */
+/** The results of a load test. Times are in milliseconds unless stated otherwise. */
 export interface LoadResult {
   readonly work: string;
   readonly seconds: number;

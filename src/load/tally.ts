@@ -82,7 +82,7 @@ export class Tally {
     if (now >= this.#from && now < this.#until) this.bytesSent += bytes;
   }
 
-  /** Counts records of a tail. */
+  /** Counts records that arrived in a streamed reply (a tail of a topic). */
   streamed(records: number, now: number): void {
     if (now >= this.#from && now < this.#until) this.records += records;
   }

@@ -26,7 +26,7 @@ export interface ReadRecord {
   readonly value: string;
 }
 
-/** The kinds of faults, with their names in the report. */
+/** The kinds of faults (violated guarantees) that the crash test detects, with their names in the report. */
 export const FAULT_KINDS = [
   "lost",
   "doubled",
@@ -37,7 +37,7 @@ export const FAULT_KINDS = [
   "nodes_differ",
 ] as const;
 
-/** A kind of fault. */
+/** A kind of violated guarantee that the crash test can detect, such as a lost record. */
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 /** Number of faults by kind. */
@@ -76,16 +76,16 @@ const at = (partition: number, offset: number): string => `offset ${offset} of $
 
 /** Tracks one topic during the whole crash test. */
 export class Ledger {
-  /** Descriptions of the first faults. */
+  /** Descriptions of the first violations that the crash test found, for the report. */
   readonly faults: string[] = [];
   readonly #counts = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<
     FaultKind,
     number
   >;
   readonly #sent = new Set<string>();
-  /** The name of the record that was acknowledged or consumed at an offset, by partition and offset. */
+  /** The id (`request/position/count`) of the record that was acknowledged or consumed at each partition and offset. */
   readonly #known: Map<number, string>[];
-  /** Where each record was acknowledged, by its name. */
+  /** The acknowledged partition and offset of each record, by record id (`request/position/count`). */
   readonly #acknowledged = new Map<
     string,
     { readonly partition: number; readonly offset: number }
@@ -110,7 +110,7 @@ export class Ledger {
     return FAULT_KINDS.every((kind) => this.#counts[kind] === 0);
   }
 
-  /** Records a fault. */
+  /** Counts a violated guarantee, and keeps its description if it is among the first ones. */
   fault(kind: FaultKind, words: string): void {
     this.#counts[kind] += 1;
     if (this.faults.length < FAULTS_TOLD_MAX) this.faults.push(words);

@@ -65,7 +65,7 @@ export class NodeProcess implements AsyncDisposable {
     return this.#lines.find((line) => line.includes('"fatal"')) ?? this.#lines.at(-1) ?? "nothing";
   }
 
-  /** Sends SIGKILL. */
+  /** Kills the node's process with SIGKILL. */
   kill(): void {
     this.#child.kill("SIGKILL");
   }

@@ -17,11 +17,11 @@ const SETTINGS: Readonly<Record<string, string>> = {
   RF_LOG_LEVEL: "info",
 };
 
-/** The parameters of the nodes. */
+/** How many nodes a crash test starts, and with which program, token and directory. */
 export interface NodesOptions {
   readonly count: number;
   readonly program: readonly string[];
-  /** The environment variables of each node besides its settings. */
+  /** Environment variables for every node. The crash test adds the node's Ayder settings to them. */
   readonly env: Readonly<Record<string, string>>;
   readonly token: string;
   readonly scratch: Scratch;
@@ -29,7 +29,7 @@ export interface NodesOptions {
   readonly ended: (reason: string) => void;
 }
 
-/** One node, across restarts. */
+/** One node of a crash test. The object stays the same when the process is killed and restarted. */
 export class ProvedNode {
   readonly id: string;
   readonly #settings: NodeSettings;
@@ -66,7 +66,7 @@ export class ProvedNode {
     await this.#process?.ready(signal);
   }
 
-  /** Sends SIGKILL. `gone` waits for the exit. */
+  /** Kills the node's process with SIGKILL. `gone` waits for the exit. */
   kill(): void {
     this.#isWanted = false;
     this.#process?.kill();
@@ -123,7 +123,7 @@ export class Nodes implements AsyncDisposable {
     await Promise.all(this.all.map((node) => node.ready(signal)));
   }
 
-  /** The node with a base URL. */
+  /** Finds the node that serves at this base URL. */
   at(url: string): ProvedNode | undefined {
     return this.all.find((node) => node.url === url);
   }

@@ -16,7 +16,7 @@ export interface ProofOptions {
   readonly nodes: number;
   /** The executable under test, with its first arguments. */
   readonly program: readonly string[];
-  /** The environment variables of each node besides its settings. */
+  /** Environment variables for every node. The crash test adds the node's Ayder settings to them. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
   /** Whether to keep the temporary directory. */

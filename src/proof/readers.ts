@@ -18,7 +18,7 @@ export interface Resumption {
   readonly firstConsumed: number;
 }
 
-/** The parameters of a reader. */
+/** The parameters of one consumer in a crash test, such as its topic and its group. */
 export interface ReaderTask {
   readonly topic: string;
   readonly group: string;
@@ -78,7 +78,7 @@ export class Reader {
     const { topic, group, ledger } = this.#task;
     const { client } = route;
     if (client === undefined) return undefined;
-    // A page that was requested before the kill does not show how the group continues after it.
+    // Records that were requested before the kill do not show where the group resumes after the kill.
     const isFirst = this.#isMarked;
     const committed = this.#committed;
     const asked = this.#asked;

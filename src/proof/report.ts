@@ -22,7 +22,7 @@ export interface RoundReport {
   readonly partitions: readonly {
     readonly partition: number;
     readonly last_committed_offset: number | null;
-    /** A commit without a reply, which may have been stored. */
+    /** The offset of a group commit that got no reply because of the kill, and so may or may not be stored. */
     readonly commit_in_doubt: number | null;
     readonly first_consumed_offset: number;
   }[];
@@ -37,7 +37,7 @@ export interface StateReport {
   readonly hash: string;
 }
 
-/** The whole report. */
+/** The report of a crash test, in the form that is printed as JSON. */
 export interface ProofReport {
   readonly ok: boolean;
   readonly nodes: number;
@@ -47,7 +47,7 @@ export interface ProofReport {
   readonly acknowledged_records: number;
   readonly records_checked: number;
   readonly faults: FaultCounts;
-  /** Descriptions of the first faults. */
+  /** Descriptions of the first violations that the crash test found. */
   readonly fault_details: readonly string[];
   /** The state hash of each node at the end. */
   readonly state_hashes: readonly StateReport[];

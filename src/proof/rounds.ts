@@ -24,7 +24,7 @@ const ANSWERS_AFTER = 200;
 const REPEATED = 40;
 const STEP_MS_MAX = 60_000;
 
-/** A progress event. */
+/** A progress event of a crash test: the step that it has reached. */
 export interface ProofStep {
   readonly step: "start" | "write" | "kill" | "restart" | "check" | "compare";
   /** Number of the round; 0 before the first. */
@@ -34,7 +34,7 @@ export interface ProofStep {
   readonly acknowledged_records: number;
 }
 
-/** The parameters of the rounds. */
+/** What the rounds of a crash test need, such as the nodes, their token and a progress callback. */
 export interface RoundsTask {
   readonly nodes: Nodes;
   readonly token: string;
@@ -44,7 +44,7 @@ export interface RoundsTask {
   readonly progress: (step: ProofStep) => void;
 }
 
-/** A kill, triggered by a number of acknowledgements, and the first write after it. */
+/** The kill of one round: after how many acknowledgements, of which node, when, and how long until a write succeeded. */
 interface Kill {
   readonly after: number;
   node: ProvedNode | undefined;
@@ -87,7 +87,7 @@ export class Rounds {
     });
   }
 
-  /** Runs one round. */
+  /** Runs one round of the crash test: write, kill a node, restart it, and check the records. */
   async round(round: number): Promise<RoundReport> {
     this.#round = round;
     const { ledger } = this.#task;
@@ -180,7 +180,7 @@ export class Rounds {
     return { kill, atKill, readyMs };
   }
 
-  /** Kills the node that sent the last required acknowledgement. The requests of the other writers are then in flight. */
+  /** Kills the replying node once enough writes are acknowledged. The other writers' requests are then still in flight. */
   #acknowledged(url: string, sentMs: number): void {
     const kill = this.#kill;
     if (kill === undefined) return;

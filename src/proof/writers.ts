@@ -12,7 +12,7 @@ const UNPLACED_SHARE = 0.2;
 /** Milliseconds before the next attempt. */
 const PAUSE_MS = 5;
 
-/** Counters of all writers. */
+/** Request counts, summed over all writers of a crash test. */
 export interface WriterCounts {
   /** Number of write requests that a node has acknowledged. */
   readonly acknowledged: number;
@@ -24,14 +24,14 @@ export interface WriterCounts {
   readonly duplicates: number;
 }
 
-/** The parameters of the writers. */
+/** The parameters of a crash test's writers, such as the topic and its number of partitions. */
 export interface WriterTask {
   readonly topic: string;
   readonly partitions: number;
   readonly ledger: Ledger;
   readonly newRoute: () => Route;
   readonly signal: AbortSignal;
-  /** Called first for each acknowledgement. @param sentMs When its request was sent. */
+  /** Called for each acknowledged write, before the write is recorded. @param sentMs When its request was sent. */
   readonly acknowledged: (url: string, sentMs: number) => void;
 }
 

@@ -1,6 +1,6 @@
 // A token bucket.
 
-/** Limits how often something may happen. Times are in milliseconds of a monotonic clock. */
+/** A token bucket that limits the rate of requests or visits. Times are in milliseconds of a monotonic clock. */
 export class Allowance {
   readonly #burst: number;
   readonly #perMs: number;

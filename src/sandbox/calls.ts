@@ -37,7 +37,7 @@ const WRONG_TOPIC = "A topic has 1 to 120 of the characters A-Z a-z 0-9 . _ -";
 const WRONG_GROUP = `A group has a name of 1 to ${GROUP_CHARS_MAX} characters`;
 const WRONG_PARTITION = `A partition is a number from 0 to ${PARTITIONS_MAX - 1}`;
 
-/** Forwards the reply of the node. */
+/** Forwards the reply of a visitor's node to the page, or returns an error if the node did not answer. */
 const passed = (reply: NodeReply | undefined): Response =>
   reply === undefined
     ? refusal("node_not_ready", "Your node is not answering at the moment")

@@ -10,7 +10,7 @@ import type { NodeOptions, Visitor } from "./visitor.ts";
 const NODES = [1, 3];
 const ENCODER = new TextEncoder();
 
-/** The dependencies of the crash tests. */
+/** What the sandbox needs to run crash tests: how to start nodes, the version, and an error logger. */
 export interface ProofsOptions extends NodeOptions {
   readonly version: string;
   /** Logs an error. The message may contain paths, so visitors never see it. */

@@ -30,7 +30,7 @@ const REFUSALS = {
   proof_running: 503,
 } as const;
 
-/** An error code. */
+/** An error code of the sandbox's HTTP API. */
 export type RefusalCode = keyof typeof REFUSALS;
 
 /** An error reply, in the same form as those of a node. */

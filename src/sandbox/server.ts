@@ -21,7 +21,7 @@ export interface SandboxOptions {
   readonly port: number;
   /** The executable of the nodes, with its first arguments. */
   readonly program: readonly string[];
-  /** The environment variables of the nodes besides their settings. */
+  /** Environment variables for every node. The sandbox adds the node's Ayder settings to them. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
   readonly complain: (message: string) => void;

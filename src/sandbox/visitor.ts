@@ -59,7 +59,7 @@ export class Visitor implements AsyncDisposable {
     );
   }
 
-  /** The state of the node. */
+  /** Whether the visitor's node is starting, is ready or has exited. */
   get state(): "starting" | "ready" | "ended" {
     if (!this.#node.isAlive) return "ended";
     return this.#url === undefined ? "starting" : "ready";

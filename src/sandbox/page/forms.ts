@@ -13,7 +13,7 @@ interface Consumed {
   readonly committed_offset: number | null;
 }
 
-/** Connects all forms to the sandbox. */
+/** Installs the submit handlers of the page's forms. */
 export function connectForms(): void {
   onSubmit("topic-form", async (fields) => {
     const topic = String(fields.get("topic"));

@@ -36,7 +36,7 @@ interface Report {
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
-/** Connects the button of the crash test. */
+/** Installs the handler of the button that starts a crash test. */
 export function connectProof(): void {
   const form = find("proof-form", HTMLFormElement);
   const button = find("run", HTMLButtonElement);

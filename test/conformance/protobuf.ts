@@ -26,7 +26,7 @@ const registries = [
 const isShown = process.argv.includes("--as-rows");
 const viewer = new MessageViewer(protocol);
 
-/** Answers one request. */
+/** Answers one request of the Protobuf conformance runner. */
 function serve(bytes: Uint8Array): Fields {
   if (request === undefined) return {};
   const asked = viewer.fields(request, fromBinary(request, bytes));

@@ -11,7 +11,7 @@ const BENCH_MODES = ["produce", "batch", "consume", "tail"];
 
 const CAMEL_CASE = expect.stringMatching(/[A-Z]/);
 
-/** All field names in a value. */
+/** All field names in a JSON value, at any depth. */
 const namesIn = (value: unknown): readonly string[] =>
   typeof value === "object" && value !== null
     ? Object.entries(value).flatMap(([name, item]) => [name, ...namesIn(item)])

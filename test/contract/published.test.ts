@@ -86,7 +86,7 @@ const commit = (offset: number): Example => ({
     const last = recordsOf(done, "events") - 1;
     expect(status).toBe(200);
     expect(json).toEqual({ ok: true, committed_offset: last < 0 ? null : last });
-    // The commit must not skip the next record.
+    // A commit beyond the end of the partition must not make the group skip the record that is produced next.
     await produce("events", `after ${offset}`).run(send, done);
     const read = await send("GET", "/broker/consume/events/mygroup/0");
     expect(read.json.messages.at(-1)).toMatchObject({ offset: last + 1, value: `after ${offset}` });

@@ -81,7 +81,7 @@ const VOLATILE = new Set([
   "run_ms",
 ]);
 
-/** Replaces the values of changing fields by their type. */
+/** In a JSON reply, replaces values that differ from run to run by their type. */
 function steady(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(steady);
   if (typeof value !== "object" || value === null) return value;
@@ -133,7 +133,7 @@ for (const path of ["*.md", "docs/**/*.md"].flatMap((glob) => [...new Bun.Glob(g
   const blocks = blocksOf(await Bun.file(path).text());
   if (blocks.length > 0) pages.set(path, blocks);
 }
-/** Returns the entry of `NOT_RUN` for a block. */
+/** Finds the reason in `NOT_RUN` why a code block of the documentation is not run. */
 const reasonOf = (page: string, body: string) =>
   NOT_RUN.find(([path, beginning]) => path === page && body.startsWith(beginning));
 

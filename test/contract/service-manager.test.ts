@@ -24,7 +24,7 @@ test.if(hasTools("python3")).each(["path", "abstract"])(
     const reader = receiver.stdout.getReader();
     let printed = "";
     const line = async (number: number): Promise<string | undefined> => {
-      // A line may arrive in several pieces.
+      // A line of the child process's output may arrive in several chunks.
       while (printed.split("\n").length < number + 1) {
         const { value, done } = await reader.read();
         if (done) break;

@@ -140,7 +140,7 @@ test.concurrent("renewing certificates and their authority under load delays no 
       await renew(cluster, steps, next);
       believe(steps.read("certs/ca.pem"));
     }
-    // A restarted node has only the renewed files.
+    // Restart a follower: it must rejoin with only the renewed certificate files.
     const followers = await cluster.followers();
     const killed = followers[renewal % followers.length];
     await killed?.kill();

@@ -26,7 +26,7 @@ const TOPIC = "damage";
 /** Exit status of `log_corrupt`. */
 const CORRUPT = 3;
 
-/** Entries with records and their positions. */
+/** The log entries on a node's disk that contain records, with their file and position. */
 const entriesOf = (node: ClusterNode): readonly (StoredEntry & { readonly path: string })[] =>
   storedWrites(node.dataDir).flatMap(({ path, entries }) =>
     entries.filter((entry) => entry.records > 0).map((entry) => ({ ...entry, path })),

@@ -49,11 +49,11 @@ function thaw(disk: Mount): void {
   try {
     disk.stall(false);
   } catch {
-    // The disk is not frozen.
+    // Unfreezing fails if the disk is not frozen, which is harmless.
   }
 }
 
-/** Transfers leadership to this node or to another one. */
+/** Transfers leadership to `node` if `isWanted` is true, otherwise away from `node`. */
 async function lead(cluster: Cluster, node: ClusterNode, isWanted: boolean): Promise<void> {
   const leader = await cluster.leader();
   if ((leader === node) === isWanted) return;

@@ -11,7 +11,7 @@ import { program, within } from "../support/process/node.ts";
 const TEST_MS_MAX = 300_000;
 setDefaultTimeout(TEST_MS_MAX);
 const DOCUMENT = join(import.meta.dir, "../../docs/operating/cluster.md");
-/** Ports in the document. */
+/** The ports that the documented commands use. The test replaces them with free ones. */
 const PORTS = ["1109", "1110", "1111", "7001", "7002", "7003"];
 
 test.if(isAvailable("a built binary (npm run build)", program.length === 1))(

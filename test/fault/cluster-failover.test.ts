@@ -82,7 +82,7 @@ test.if(canCut)(
       expect((await write(leader, TOPIC, value)).fields).toMatchObject({ ok: true, synced: true });
     const refused = await write(cutOff, TOPIC, "minority", { timeoutMs: 500 });
     expect([503, 504]).toContain(refused.status);
-    // The isolated node still returns its own records.
+    // The isolated node still serves local reads, which contain none of the new records.
     expect(await valuesOf(cutOff, TOPIC)).toEqual([]);
 
     cluster.heal();
@@ -108,7 +108,7 @@ test.if(canCut)(
     await store(cluster, TOPIC, ["after"]);
     await cluster.same(cluster.nodes);
 
-    // The other nodes never had the record, so it must be lost.
+    // Only the old leader had the uncommitted record, so no node may return it now.
     for (const node of cluster.nodes) expect(await valuesOf(node, TOPIC)).toEqual(["after"]);
     expect(cutOff.lines.some(({ event }) => event === "log_truncated")).toBe(true);
   },

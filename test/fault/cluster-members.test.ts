@@ -74,7 +74,7 @@ test("a fourth node can join and replace another one while clients write, withou
     status: 200,
     fields: { ok: true, node_id: "node4", role: "learner" },
   });
-  // Repeating a change has no effect, and an unknown node is not found.
+  // Repeating a membership change has no effect, and an unknown node is not found.
   expect((await cluster.change("membership/add", added(fourth))).fields).toMatchObject({
     ok: true,
   });

@@ -32,14 +32,14 @@ const WRITES = 60;
 /** Number of rounds after which a node is backed up while clients write. */
 const BACKUP_ROUNDS = 4;
 
-/** A fault. It ends by itself, but the cluster may still have to recover. */
+/** A fault to inject into the cluster. The fault ends by itself, but the cluster may still have to recover. */
 interface Fault {
   readonly name: string;
   readonly isPossible: boolean;
   readonly strike: (round: Round) => Promise<void>;
 }
 
-/** Parameters of a fault. */
+/** What injecting a fault needs in one round, such as the cluster and its client load. */
 interface Round {
   readonly cluster: Cluster;
   readonly load: ClusterLoad;

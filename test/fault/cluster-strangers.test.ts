@@ -82,7 +82,7 @@ function forgedFrame(): Uint8Array {
   return bytes;
 }
 
-/** Checks that the state has not changed and that the cluster continues. */
+/** Checks that an attack left the cluster's state unchanged, and that the cluster still works. */
 async function untouched(cluster: Cluster, hash: unknown, term: number | undefined): Promise<void> {
   expect(await cluster.same()).toEqual(hash as never);
   const leader = await cluster.leader();

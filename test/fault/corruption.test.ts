@@ -39,7 +39,7 @@ async function write(node: RunningNode, count: number, bytes: number): Promise<v
   }
 }
 
-/** Entries with records and their positions. */
+/** The log entries in a data directory that contain records, with their file and position. */
 const entriesWithRecords = (
   dataDir: string,
 ): readonly (StoredEntry & { readonly path: string })[] =>

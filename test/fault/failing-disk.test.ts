@@ -14,7 +14,7 @@ import { call, createTopic, metrics, produce } from "../support/process/node-cli
 
 const TOPIC = "failing";
 
-/** Waits until an idle node has stopped writing, because a write may need to read first. */
+/** Waits until an idle node has stopped writing. A write may need a disk read, so failing reads could also break it. */
 async function isAtRest(url: string): Promise<void> {
   const writes = async (): Promise<number> =>
     (await metrics(url, ["ayder_log_write_bytes_count"]))[0] ?? 0;
@@ -27,7 +27,7 @@ async function isAtRest(url: string): Promise<void> {
 const DISK_MIB = 256;
 const TEST_MS_MAX = 300_000;
 
-/** Creates a disk and removes it afterwards. */
+/** Runs `use` with a file system whose disk can be made to fail, and removes the file system afterwards. */
 async function withDisk(use: (disk: PowerMount) => Promise<void>): Promise<void> {
   const disk = await powerMount(DISK_MIB);
   try {
@@ -100,7 +100,7 @@ test.skipIf(!hasPowerCuts)(
       }
       expect((await done).status).toBe(200);
       expect(performance.now() - begun).toBeGreaterThan(900);
-      // Many reads complete during the write.
+      // The slow write must not block reads: several of them completed while it waited.
       expect(reads.length).toBeGreaterThan(5);
       disk.mend();
       expect((await produce(node.url, { topic: TOPIC, partition: 0 }, "after")).status).toBe(200);

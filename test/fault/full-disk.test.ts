@@ -46,7 +46,7 @@ function freeMebibytes(path: string): number {
   return Math.floor((bavail * bsize) / 2 ** 20);
 }
 
-/** Fills the remaining space. */
+/** Fills all free space of the file system with one file. */
 function fill(path: string): void {
   Bun.spawnSync(["dd", "if=/dev/zero", `of=${join(path, "filler")}`, "bs=64k"]);
 }
@@ -255,7 +255,7 @@ test.if(canMount("btrfs"))(
     await waitUntil("commits are refused", async () => (await later()) === 507);
     await node.kill("SIGKILL");
     node = await startNode({ dataDir, env: SETTINGS });
-    // The write may succeed, because the node keeps some space for it.
+    // The commit may succeed on the full disk, because the node keeps some space in reserve.
     expect(await later()).toBeOneOf([200, 507]);
     rmSync(join(disk.path, "filler"));
     await waitUntil("there is room", () => isTaken(node));

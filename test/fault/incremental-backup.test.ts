@@ -132,7 +132,7 @@ test("a missing or different earlier backup is refused, and the next increment c
     expect(found.code, found.text).toBe(0);
   }
 
-  // The first backup is no longer next to the second one, so its data is included again.
+  // The first backup file is no longer in the directory of the second, so the third backup must include its data again.
   const whole = await run("backup", node.url, third, "--since", second, "--json");
   expect(whole.code, whole.text).toBe(0);
   expect(whole.json.backup_bytes).toBeGreaterThan(500 * 8000);

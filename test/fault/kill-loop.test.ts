@@ -26,7 +26,7 @@ const SETTINGS: readonly Readonly<Record<string, string>>[] = [
   ...[SMALL_SEGMENTS, SMALL_SEGMENTS, WORKER, SMALL_SEGMENTS, { RF_SEGMENT_BYTES: "17825792" }],
   ...[SMALL_SEGMENTS, {}],
 ];
-/** Number of files of each kind. A base shows that deltas were merged. */
+/** Counts the data directory's files by kind. A state snapshot (base file) shows that delta files were merged. */
 function filesByKind(dataDir: string): string {
   const kinds = new Map<string, number>();
   for (const name of readdirSync(dataDir)) {
@@ -36,7 +36,7 @@ function filesByKind(dataDir: string): string {
   return [...kinds].map(([kind, count]) => `${count} ${kind}`).join(", ");
 }
 
-/** Events of a start at which the node is also killed. */
+/** Log events during startup at which the test also kills the node. */
 const START_EVENTS = ["starting", "disk", "recovered", "became_leader"] as const;
 
 test(`${ROUNDS} kills during writes lose, duplicate and move no record`, async () => {

@@ -23,7 +23,7 @@ const { SEED = String(Math.floor(Math.random() * 1e9)), SCHEMAS = "100" } = proc
 const isQuiet = process.env["QUIET"] === "1";
 setDefaultTimeout(300_000);
 const LIMIT_MS = 1000;
-/** Time for a reply after the time limit of its request. */
+/** Milliseconds by which a reply may exceed the time limit of its request. */
 const LATE_MS = isQuiet ? 1000 : 10_000;
 const HEALTH_MS_MAX = isQuiet ? 50 : 10_000;
 /** Limit for the CPU time of the node's main thread per record. Slow processors affect it, but other processes do not. */

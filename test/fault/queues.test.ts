@@ -69,7 +69,7 @@ test("the effect of each job exists exactly once, although workers and leaders d
   await caller.must("/broker/groups/jobs/g", settings, "PUT");
   for (let from = 0; from < jobs; from += 1000) {
     const names = Array.from({ length: Math.min(1000, jobs - from) }, (_, i) => `job-${from + i}`);
-    // A repeated transaction with the same key stores nothing.
+    // A repeated transaction with the same idempotency key stores nothing.
     const produce = names.map((value) => ({ topic: "jobs", value }));
     await caller.must("/broker/txn", { idempotency_key: `${from}`, produce });
   }

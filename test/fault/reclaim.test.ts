@@ -44,7 +44,7 @@ const retain = async (url: string, rule: object): Promise<void> => {
 const compact = async (url: string): Promise<unknown> =>
   (await call(url, "/admin/compact", { method: "POST" })).json();
 
-/** A record that contains its number. */
+/** The value of record number `i`: the number, padded to a fixed size. */
 const recordOf = (i: number): string => `${i} `.padEnd(RECORD_BYTES, `${i % 10}`);
 
 const batchFrom = (first: number): string[] =>

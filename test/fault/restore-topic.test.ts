@@ -115,7 +115,7 @@ test("a topic can be restored into a running cluster through any node, even if t
   const repeated = await run(...words);
   expect(repeated.json).toMatchObject({ ok: true, stored: 0, groups: 0 });
 
-  // A topic with other records is not changed.
+  // A restore into a topic that already has different records is refused, and leaves that topic unchanged.
   await createTopic(url, "mine", 3);
   await produce(url, { topic: "mine", partition: 1 }, "mine");
   const refused = await run("restore", file, url, "--topic", TOPIC, "--as", "mine");

@@ -38,7 +38,7 @@ function modesOf(path: string, name = ""): readonly (readonly [string, string])[
 const call = (url: string, path: string, init: RequestInit = {}, token = TOKENS[0]) =>
   fetch(`${url}${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
 
-/** Runs a command of the program with the same umask. */
+/** Runs an `ayder` command with a umask that allows everything. */
 async function run(...args: readonly string[]): Promise<void> {
   const child = Bun.spawn([...CARELESS, ...program, ...args], { stdout: "pipe", stderr: "pipe" });
   const said = (await child.stdout.text()) + (await child.stderr.text());

@@ -94,7 +94,7 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
   for (const node of cluster.nodes) expect(node.isAlive).toBe(true);
   const leader = await cluster.leader();
   const term = (await leader.haMetrics()).get("ramforge_ha_term") ?? 0;
-  // The first term, one for each killed leader, and one for each split vote.
+  // Allowed Raft terms: the first one, and for each killed leader one election and one split vote.
   expect(term).toBeLessThanOrEqual(1 + 2 * leaderKills);
   const [, warm = 0] = peaks;
   expect(Math.max(...peaks) - warm, `MiB: ${peaks}`).toBeLessThan(GROWTH_MIB_MAX);

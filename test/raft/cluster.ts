@@ -22,12 +22,12 @@ export class Cluster {
       this.nodes.set(nodeId, new Driver(nodeId, emptyDisk(configuration), options));
   }
 
-  /** Returns a node that must exist. */
+  /** Returns the Raft node with this id, which must exist. */
   node(nodeId: string): Driver {
     return this.nodes.get(nodeId) as Driver;
   }
 
-  /** Delivers and syncs until nothing changes. */
+  /** Delivers messages and syncs the nodes' disks until the cluster is idle. */
   settle(): void {
     for (let i = 0; i < 1000; i += 1) {
       for (const node of this.nodes.values()) {

@@ -14,7 +14,7 @@ export interface StoryEntry {
   readonly term: number;
   readonly index: number;
   readonly type: "EntryNormal" | "EntryConfChange" | "EntryConfChangeV2";
-  /** The text of a normal entry, or the changes of another one, such as `v2 r1`. */
+  /** The payload of a normal entry, or the changes of a configuration entry, such as `v2 r1` (add voter 2, remove node 1). */
   readonly text: string;
 }
 

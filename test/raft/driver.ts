@@ -83,7 +83,7 @@ export const emptyDisk = (configuration: Configuration): Disk => ({
 
 type Options = Partial<Parameters<typeof createRaft>[0]>;
 
-/** A node with its disk. */
+/** One Raft node with an in-memory log and disk. */
 export class Driver {
   readonly nodeId: string;
   readonly disk: Disk;
@@ -96,7 +96,7 @@ export class Driver {
   readonly outbox: Parcel[] = [];
   readonly readsConfirmed: { readonly context: number; readonly index: number }[] = [];
   readonly readsFailed: number[] = [];
-  /** Called with the state after each step, before its results are processed. */
+  /** Called after each step of the Raft core, before the step's output is processed. */
   onStep: (driver: Driver) => void = () => undefined;
   readonly #options: Options;
 
@@ -147,7 +147,7 @@ export class Driver {
     return this.#log.entries[index - this.#log.baseIndex - 1];
   }
 
-  /** Runs a step and processes its results, except for disk writes. */
+  /** Feeds one input to the Raft core and processes its output, except for disk writes. */
   step(input: RaftInput, parcel?: Parcel): RaftReady {
     const ready = step(this.state, input);
     this.onStep(this);
@@ -165,7 +165,7 @@ export class Driver {
     return ready;
   }
 
-  /** Receives a message. */
+  /** Feeds a message from another node to the Raft core, and applies newly committed entries. */
   receive(parcel: Parcel): RaftReady {
     const ready = this.step({ kind: "received", message: parcel.message }, parcel);
     this.#apply();

@@ -54,7 +54,7 @@ class DiskTalk {
       .filter((line) => line !== "" && !this.#isRepeated(line));
     const isTitle = (line: string | undefined): boolean =>
       line === undefined || /^> |^ *Messages:$/.test(line);
-    // Remove titles without any lines below them.
+    // Remove headings of the scenario's output that have no lines left below them.
     lines = lines.filter((line, i) => !isTitle(line) || !isTitle(lines[i + 1]));
     return lines.join("\n");
   }

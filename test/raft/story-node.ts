@@ -25,7 +25,7 @@ import {
   type StorySnapshot,
 } from "./describe.ts";
 
-/** Options of a scenario. */
+/** Node options that an etcd test scenario can set. */
 export interface StoryOptions {
   readonly configuration: Configuration;
   readonly index: number;
@@ -34,7 +34,7 @@ export interface StoryOptions {
   readonly isCheckQuorum: boolean;
   readonly isStepDownOnRemoval: boolean;
   readonly isAsync: boolean;
-  /** Whether each turn outputs at most one committed entry. */
+  /** Whether each `Ready` (etcd's batch of Raft output) contains at most one committed entry. */
   readonly isOneByOne: boolean;
   readonly isUnchecked: boolean;
 }
@@ -48,7 +48,7 @@ interface Work {
 /** Messages that must not be sent before the write that they confirm. */
 const AFTER_WRITE: readonly RaftMessage["kind"][] = ["appendReply", "voteReply", "preVoteReply"];
 
-/** A node of a scenario. */
+/** A Raft node in one of etcd's test scenarios. */
 export class StoryNode {
   readonly id: string;
   readonly state: RaftState;
@@ -122,7 +122,7 @@ export class StoryNode {
     );
   }
 
-  /** Runs a step and keeps its results for the next turn. */
+  /** Feeds one input to the Raft core, and keeps the output for the next `processReady`. */
   step(input: RaftInput, parcel?: StoryMessage): RaftReady {
     const ready = step(this.state, input);
     for (const message of ready.messages) this.#queue(message);
@@ -134,7 +134,7 @@ export class StoryNode {
     if (accepted !== undefined) {
       const entries = parcel?.entries ?? [];
       this.#log.push(...entries.filter(({ index }) => index >= accepted.firstIndex));
-      // With synchronous storage, a turn ends only when all data is durable.
+      // With synchronous storage, a `Ready` (etcd's batch of Raft output) is done only when all its data is durable.
       if (!this.#options.isAsync) this.#persist();
     }
     if (ready.snapshotOffered !== undefined) this.#restore(parcel?.snapshot as StorySnapshot);
@@ -153,7 +153,7 @@ export class StoryNode {
     if (entry.type === "EntryNormal") this.#append(entry, false);
     else if (this.#mayChange(entry.text))
       this.#append(entry, mayChangeConfiguration(state) && !this.#options.isUnchecked);
-    // Replace a refused change with an empty entry.
+    // Like etcd, replace a refused configuration change with an empty entry.
     else this.#append({ type: "EntryNormal", text: "" }, false);
     return true;
   }
@@ -181,7 +181,7 @@ export class StoryNode {
     this.#outbox.push(parcel);
   }
 
-  /** Runs a turn and returns its description. `send` receives the messages. */
+  /** Processes the pending Raft output, like etcd's `process-ready`, and returns it as text. `send` receives the messages. */
   processReady(send: (parcel: StoryMessage) => void): string {
     const role = this.#describeRole();
     const promises = this.#describePromises();

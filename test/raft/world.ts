@@ -175,7 +175,7 @@ export class World {
 
   #collect(): void {
     for (const node of this.#nodes.values()) this.#wires.push(...node.outbox.splice(0));
-    // Drop the oldest messages.
+    // Limit the number of messages in transit by dropping the oldest.
     if (this.#wires.length > 200) this.#wires = this.#wires.slice(-200);
   }
 

@@ -29,7 +29,7 @@ const GROUPS = ["g1", "g2", "billing"];
 /** Consumer groups that the simulated clients delete as well as use. */
 const VISITORS = ["v1", "v2"];
 
-/** Number of calls of one kind. */
+/** How many requests of one kind were sent, and how many were answered. */
 interface Calls {
   asked: number;
   answered: number;
@@ -39,7 +39,7 @@ interface Calls {
 export class Clients {
   readonly #world: World;
   readonly #prng: Prng;
-  /** Calls that change the groups in `VISITORS`. */
+  /** Per node: counts of the commits, resets and deletions of the consumer groups that clients also delete. */
   readonly #calls = new WeakMap<Node, { readonly visits: Calls; readonly deletions: Calls }>();
   /** Committed end offset of the requested partition when each write was sent. */
   readonly #endBefore = new Map<number, number>();
@@ -347,9 +347,9 @@ export class Clients {
       visits.answered += 1;
       if (!result.ok) return claim(NOT_FOUND.includes(result.error.code), `${what} is refused`);
       if (isDryRun || !topic.isAlive || topic.isBeingDeleted) return;
-      // Another commit or reset may have come after this one.
+      // Skip the check if a concurrent commit or reset may have changed the group's offset again.
       if (!isAlone || visits.asked !== own) return;
-      // A deletion that was in progress may have come after the reset.
+      // Skip the check if a concurrent deletion of the group may have been applied after the reset.
       if (deletions.asked !== answered) return;
       for (const { partition: at, committedOffset = -1 } of result.value) {
         const found = node.replica.state.groups.get(id, at, encodeText(group));

@@ -6,7 +6,7 @@ import type { Node } from "./node.ts";
 import { hasRules } from "./settle.ts";
 import { claim, type Shadow } from "./shadow.ts";
 
-/** The highest indexes since the start of a node. They never decrease. */
+/** The highest log indexes (commit, applied, ...) seen since a node started. They must never decrease. */
 export interface Watermarks {
   commitIndex: number;
   appliedIndex: number;

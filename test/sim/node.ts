@@ -11,7 +11,7 @@ import { BROKER_LIMITS, liveOf } from "../support/sim/limits.ts";
 import type { Produced } from "./outcomes.ts";
 import type { Plan } from "./plan.ts";
 
-/** Options of a node. */
+/** Options for one start of the simulated node. */
 export interface NodeOptions {
   readonly life: number;
   readonly plan: Plan;

@@ -78,7 +78,7 @@ export function acknowledged(
   shadow.store(write, partition, firstOffset);
 }
 
-/** Conditions at the time of an error reply. */
+/** The state of the simulation that is needed to decide whether an error reply to a produce request is justified. */
 export interface RefusalContext {
   readonly life: number;
   readonly now: number;

@@ -26,7 +26,7 @@ export interface FaultPlan {
   readonly rot: boolean;
 }
 
-/** All decisions of a seed. */
+/** The parameters of one single-node simulation, all derived from its seed. */
 export interface Plan {
   readonly steps: number;
   readonly limits: LogLimits;
@@ -42,7 +42,7 @@ export interface Plan {
   readonly faults: FaultPlan;
   /** Average number of steps between two faults. */
   readonly faultSteps: number;
-  /** Relative frequency of the kinds of steps. */
+  /** Relative frequencies of the simulation's steps: a disk operation, a client request, or an advance of the clock. */
   readonly weights: { readonly disk: number; readonly client: number; readonly time: number };
   readonly elapsedMsMax: number;
   readonly inFlightMax: number;

@@ -61,7 +61,7 @@ export function plantedDirectory(
   }
 }
 
-/** Changes parts of a node that has just started. */
+/** Plants a bug by replacing parts of a node that has just started. */
 export function plantBug(bug: BugName | undefined, node: Node): void {
   if (bug === "archive_forgets_records") forgetRecords(node.disk);
   if (bug === "reclaim_above_base") overstateBase(node.disk);
@@ -186,7 +186,7 @@ class HiddenTails extends SimDirectory {
   }
 }
 
-/** All files with entries. */
+/** The segment files of a simulated directory that are longer than their header, with their bytes and names. */
 function segments(directory: SimDirectory): [file: SimFile, bytes: Uint8Array, name: string][] {
   return directory
     .list()

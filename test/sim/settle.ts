@@ -13,14 +13,14 @@ interface ReadRecord {
   readonly headers: Uint8Array | undefined;
 }
 
-/** Reads a range completely, and runs the simulation until the reply arrives. */
+/** Reads all records in an offset range of a partition, running the simulation until the reply arrives. */
 export type ReadRange = (
   topicId: number,
   partition: number,
   offset: number,
 ) => readonly ReadRecord[];
 
-/** Returns the records of several slices from `offset` on, and checks that there are no gaps. */
+/** Decodes the records that a read returned, from `offset` on, and checks that their offsets have no gaps. */
 export function recordsOf(slices: readonly RecordSlice[], offset: number): ReadRecord[] {
   const records: ReadRecord[] = [];
   const cursor = new RecordCursor();

@@ -33,12 +33,12 @@ export interface Write {
   readonly openedMs: number;
   /** Time of the request, which is the latest possible timestamp of its entry. */
   readonly sentMs: number;
-  /** Writes with the same key when this one was sent. The key may expire before the reply arrives. */
+  /** Writes that held the same idempotency key when this write was sent. The key may expire before the reply arrives. */
   readonly ownersBefore: readonly Write[];
   fate: "pending" | "unknown" | "stored" | "absent" | "answered";
   partition: number;
   firstOffset: number;
-  /** Position among all stored writes with an idempotency key. */
+  /** Sequence number of this write among all stored writes that have an idempotency key. */
   keyedOrdinal: number;
 }
 
@@ -67,7 +67,7 @@ export interface ShadowTopic {
   /** Committed offsets, by `partition/group`. */
   readonly groups: Map<string, { committed: number; readonly attempted: Set<number> }>;
   isAlive: boolean;
-  /** A client asked for the deletion, and its outcome is unknown. */
+  /** Whether a client has asked to delete the topic, and the outcome is unknown. */
   isBeingDeleted: boolean;
 }
 

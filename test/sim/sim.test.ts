@@ -6,7 +6,7 @@ import { runSeed } from "./run-seed.ts";
 
 const QUICK_SEEDS = 80;
 const SEEDS_PER_TEST = 40;
-/** Seeds within which a planted bug must be found. */
+/** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 150;
 
 const permanent = (await Bun.file(new URL("./seeds.txt", import.meta.url)).text())

@@ -12,7 +12,7 @@ import type { ReplicaTuning } from "../../src/replica/tuning.ts";
 type Choices<Fields> = { readonly [Name in keyof Fields]-?: readonly number[] };
 
 const REPLICA: Choices<ReplicaTuning> = {
-  // Simulated time does not pass during a turn, so simulations count the work instead.
+  // Time budgets get no random values: simulated time stands still during an event loop turn, so work is counted instead.
   turnBudgetMs: [],
   slowTurnLogMs: [],
   wokenPerTurnMax: [1, 3],

@@ -192,7 +192,7 @@ class Usage {
     this.#settle();
   }
 
-  // -- clients
+  // -- The requests of each workload
 
   #act(workload: Workload): void {
     const steps = this.#stepsOf(workload);
@@ -248,7 +248,7 @@ class Usage {
     }
   }
 
-  /** Sends a change. The node decides on changes in the order in which they are sent. */
+  /** Sends a change of keys. The node processes such changes in the order in which they are sent. */
   #change(steps: readonly KeyStep[]): void {
     this.trace.event("change", steps.map(({ namespace, key }) => `${namespace}/${key}`).join(" "));
     this.#waiting.push({ waiter: this.node.sendKeys(steps), steps });
@@ -295,7 +295,7 @@ class Usage {
       this.node.produce(this.#topicId, "last", { partition });
   }
 
-  // -- totals
+  // -- Checks that expired data is deleted and memory is released
 
   /** Waits until the node has deleted all expired data. */
   #rest(): void {
@@ -380,7 +380,7 @@ class Usage {
       isForgotten(),
       `${kv.tombstoneCount} deleted keys are in memory, and ${kv.rememberedCount} are remembered`,
     );
-    // One page stays allocated for the next key, and one contains the remaining deleted keys.
+    // Allow two extra memory pages: one stays allocated for the next key, and one holds the remaining tombstones.
     const pageBytes = this.#options.tuning?.kv?.pageBytes ?? KV_TUNING.pageBytes;
     claim(
       kv.memoryBytes <= 1.5 * memoryBytes + 2 * pageBytes + 64 * KIB,

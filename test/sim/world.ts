@@ -89,7 +89,7 @@ export class World {
     if (!this.isOver) this.#liveness();
   }
 
-  /** Passes a reply on when it arrives, unless the node has crashed. */
+  /** Checks a node's reply with `judge` when the promise resolves. Errors are ignored if the node has crashed by then. */
   later<T>(node: Node, answer: Promise<T>, judge: (value: T) => void): void {
     answer.then(judge).catch((error: unknown) => {
       if (this.node !== node) return;
@@ -145,7 +145,7 @@ export class World {
     if (this.trace.step % 16 === 0) checkRules(node, this.shadow);
   }
 
-  /** Advances the clock and runs what is due. */
+  /** Advances the simulated clock and runs the node's timers that are due. */
   #pass(elapsedMs: number): void {
     this.now += elapsedMs;
     const { node } = this;

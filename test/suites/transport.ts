@@ -35,7 +35,7 @@ export class Listener {
   readonly transport: Transport;
   readonly deliveries: Delivery[] = [];
   wakes = 0;
-  /** Above 0 while a method of the transport runs. */
+  /** Number of transport methods on the call stack, to detect a transport that calls `onWake` from inside one. */
   depth = 0;
   wakesInside = 0;
 

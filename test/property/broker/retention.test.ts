@@ -35,7 +35,7 @@ const act = fc.record({
   size: fc.constantFrom(1, 50, 3000, 9000),
   count: fc.integer({ min: 1, max: 4 }),
   pauseMs: fc.constantFrom(0, 5, 1000),
-  /** Retention between produce requests removes parts of files. */
+  /** Sometimes run retention between two produce requests, so that it deletes only a part of a file. */
   pass: fc.option(fc.record({ ageMs: fc.nat(9000), bytesMax: fc.nat(30_000) }), { freq: 12 }),
 });
 
@@ -50,7 +50,7 @@ test("retention keeps exactly what the rule of each partition allows, in any fil
         node.good(node.broker.collect({ maxAgeMs: ageMs, maxBytes: bytesMax }));
         for (const [partition, list] of chunks.entries()) {
           const { startOffset: floor, nextOffset } = node.broker.partition(topic, partition);
-          // Time passes while retention runs.
+          // The clock advances while retention runs, so the expected start offset is a range.
           const least = floorOf(list, nextOffset, { ageMs, bytesMax, nowMs });
           const most = floorOf(list, nextOffset, {
             ageMs,

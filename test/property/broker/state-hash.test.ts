@@ -13,7 +13,7 @@ const OPTIONS: SimNodeOptions = {
   },
 };
 
-/** Makes a random change. */
+/** Makes a random change to the node's state. */
 function change(node: SimNode, prng: Prng, topics: Map<string, number>): void {
   const name = `t${prng.below(3)}`;
   const text = `${prng.below(12)}`;
@@ -51,7 +51,7 @@ test("a hash that is computed in steps describes the state at its start", () => 
     }
 
     expect({ seed, appliedIndex, hash: found }).toEqual({ seed, ...wanted });
-    // The computation must release all its resources.
+    // Computing the hash must leave no iterator over the keys open.
     expect(node.replica.kv.walks.size).toBe(0);
     expect(node.restarted(OPTIONS).broker.stateHash().hash).toBe(node.broker.stateHash().hash);
   }

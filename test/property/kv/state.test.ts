@@ -75,7 +75,7 @@ class Twin {
         timestampMs,
         commands: (writer) => {
           if (isNew) {
-            // The ids of namespaces may have any order here.
+            // This model may create namespaces in any order of their ids.
             const name = `ns-${namespace}`;
             putCommand(writer, { kind: "namespaceCreated", namespaceId: namespace, name });
           }

@@ -108,7 +108,7 @@ class World {
     return { log, batcher };
   }
 
-  /** The list that recovery may find: the current one, or one before a truncation that was not durable. */
+  /** Finds the model's entry list that matches the recovered log: the current one, or one from before an unsynced truncation. */
   #match(end: ChainEnd): Item[] {
     const found = [this.items, ...this.before].find(
       (items) => (items[end.index - 1]?.chain ?? CHAIN_START).checksum === end.checksum,

@@ -15,7 +15,7 @@ const SMALL = {
   segmentsKept: 0,
 };
 
-/** A value in which every byte depends on the id. */
+/** A record value in which every byte depends on `id`, so that mixed-up records are detected. */
 const contentOf = (id: number, bytes: number): Uint8Array =>
   Uint8Array.from({ length: bytes }, (_, i) => (id * 17 + i * 3) & 255);
 

@@ -14,7 +14,7 @@ const SMALL = {
   dividedChunksMax: 5,
 };
 
-/** A value in which every byte depends on the id. */
+/** A record value in which every byte depends on `id`, so that mixed-up records are detected. */
 const contentOf = (id: number, bytes: number): Uint8Array =>
   Uint8Array.from({ length: bytes }, (_, i) => (id * 17 + i * 3) & 255);
 
@@ -83,7 +83,7 @@ test("concurrent reads return their own records", () => {
       for (const { bytes, start, baseOffset } of slices) {
         const id = baseOffset * 2 + (i % 2);
         const value = contentOf(id, 9000);
-        // The header has one byte of flags and two bytes of length.
+        // Skip the record's header: one byte of flags and two bytes of length.
         const isSame = Buffer.compare(bytes.subarray(start + 3, start + 9003), value) === 0;
         if (!isSame) wrong.push(i);
       }

@@ -15,7 +15,7 @@ import type { EntryParts } from "../../support/log/segment-builder.ts";
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const GROUPS = ["g", "h"];
 
-/** A random step. `Leader` turns it into a valid entry. */
+/** A random operation, such as creating a topic. `Leader` turns it into a valid log entry. */
 interface Step {
   readonly kind:
     | "create"
@@ -30,7 +30,7 @@ interface Step {
   readonly pick: number;
   readonly number: number;
   readonly elapsedMs: number;
-  /** Ends the segment after this step. */
+  /** Whether this operation is the last one in its log segment. */
   readonly isLast: boolean;
 }
 
@@ -57,7 +57,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   isLast: fc.nat({ max: 5 }).map((draw) => draw === 0),
 });
 
-/** Creates the entries of a leader. */
+/** Turns random operations into valid log entries, as a leader does. */
 class Leader {
   readonly #live: number[] = [];
   readonly #next = new Map<number, number>();
@@ -182,7 +182,7 @@ class Leader {
   }
 }
 
-/** Returns the complete state for a comparison. */
+/** Returns the complete state of all topics as plain data, so that two states can be compared. */
 function tell(state: TopicsState, topicIdMax: number, keys: number): unknown {
   const found = newRemembered();
   return {

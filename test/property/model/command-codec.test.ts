@@ -162,7 +162,7 @@ test("commits, keys and chunks are decoded in place as they were encoded", () =>
 
 test("any bytes are decoded within their bounds and without an exception", () => {
   const outcome = newRemembered();
-  // Small lengths and known kinds let the cursor advance more often.
+  // With small lengths and known command kinds, the decoder gets further into the random bytes.
   const likely = fc
     .array(fc.tuple(fc.constantFrom(...Object.values(COMMAND), 99), fc.nat({ max: 60 })))
     .map((heads) =>

@@ -51,7 +51,7 @@ test("messages arrive once, unchanged and in order per priority", () => {
         };
         const sent: Record<Priority, Uint8Array[]> = { urgent: [], bulk: [] };
         for (const [i, { priority, bytes: drawn, cut, room: more }] of plan.entries()) {
-          // An empty message would be the same in both priorities.
+          // Only bulk messages may be empty: the test could not tell an empty urgent message from an empty bulk one.
           const bytes = priority === "urgent" ? Math.max(1, drawn) : drawn;
           const message = messageOf(i, bytes);
           const middle = Math.floor(cut * bytes);

@@ -12,7 +12,7 @@ const STEPS = 3000;
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const addresses = IDS.map((nodeId) => ({ nodeId, host: nodeId, port: 1 }));
 
-/** A network with random events, and everything that was observed. */
+/** A simulated network under random events, with the messages that were sent and delivered. */
 class NetworkWorld {
   readonly prng: Prng;
   readonly network: SimNetwork;

@@ -32,7 +32,7 @@ const row = fc.record({
 
 type Row = typeof row extends fc.Arbitrary<infer Of> ? Of : never;
 
-/** What SQLite should return for some bytes. */
+/** The column value that SQLite should return for these bytes of a record. */
 function shown(bytes: Uint8Array | undefined): unknown {
   if (bytes === undefined) return null;
   try {

@@ -26,7 +26,7 @@ test(`queries and joins give the same answers as SQL (SEED=${SEED})`, async () =
     if (!reply.ok) throw new Error(text);
     return JSON.parse(text);
   };
-  /** Rows of a statement, sorted as texts. */
+  /** Runs an SQL statement, and returns its rows as sorted JSON strings. */
   const sql = async (statement: string): Promise<string[]> => {
     const { rows } = await post("/broker/sql", { sql: statement });
     return rows.map((row: unknown[]) => JSON.stringify(row)).sort();

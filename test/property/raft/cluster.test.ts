@@ -28,6 +28,6 @@ test("a term has one leader, logs agree, committed entries survive, and reads ar
     for (const key of Object.keys(sums) as (keyof Tally)[]) sums[key] += world.tally[key];
   }
 
-  // Every kind of event must have happened.
+  // The random runs must have exercised every kind of event, or the test proves little.
   for (const sum of Object.values(sums)) expect(sum).toBeGreaterThan((LAST - FIRST) / 10);
 }, 600_000);

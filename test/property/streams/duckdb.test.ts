@@ -11,7 +11,7 @@ const RUNS = 400;
 const connection = await (await DuckDBInstance.create(":memory:")).connect();
 afterAll(() => connection.closeSync());
 
-/** A decimal of SQL without zeros at the end, like a number in JSON. */
+/** An SQL expression that formats a decimal column without trailing zeros, like a number in JSON. */
 const trimmed = (name: string): string =>
   `case when ${name} = 0 then '0' else regexp_replace(cast(${name} as varchar), '\\.?0+$', '') end`;
 
@@ -95,7 +95,7 @@ test("groups, aggregates, having, order and limit give the same groups", async (
               group_by: groupBy,
               measures: [...MEASURES, { op: "count", as: "few", filter: some.ours }],
               having: [{ field: "count", op: "ge", value: least }],
-              // The fields of the group make the order total.
+              // Also sort by the `group_by` fields, so that no two rows tie.
               order_by: [...order.ours, ...groupBy.map((field) => ({ field }))],
               limit,
             },

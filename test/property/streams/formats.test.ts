@@ -21,7 +21,7 @@ let names = 0;
 const typed = (schema: unknown, value: fc.Arbitrary<unknown>): Typed => ({ schema, value });
 // JSON has no negative zero.
 const real = fc.double({ noNaN: true, noDefaultInfinity: true }).map((n) => n + 0);
-/** Numbers with up to six digits, which a float keeps. */
+/** Numbers with up to six significant digits, which survive the conversion to a 32-bit float. */
 const small = fc
   .tuple(fc.integer({ min: -999_999, max: 999_999 }), fc.integer({ min: -30, max: 20 }))
   .map(([digits, exponent]) => Number(`${digits}e${exponent}`) + 0);
@@ -142,7 +142,7 @@ const rootOf = ({ schema, value }: Typed): Typed => ({
   value: value.map((v) => ({ v })),
 });
 
-/** A schema and a value of it. */
+/** Generates a random schema together with a value that matches it. */
 const written = type
   .map(rootOf)
   .chain(({ schema, value }) => value.map((one) => ({ schema, value: one })));

@@ -40,7 +40,7 @@ test("groups, windows and aggregates are the same", () => {
         // The simple implementation returns NaN for a mix of bigints and decimals, which it cannot compute.
         if (Number.isNaN(row["sum_a"])) row["sum_a"] = seen[i]?.["sum_a"];
         if (Number.isNaN(row["avg_a"])) row["avg_a"] = seen[i]?.["avg_a"];
-        // An extreme number can be in a text, such as "1.0", which the simple implementation returns as a number.
+        // A minimum or maximum can be a numeric string, such as "1.0", which the reference implementation returns as a number.
         for (const name of ["min_a", "max_b"]) {
           const found = seen[i]?.[name];
           if (typeof found === "string" && typeof row[name] === "number")

@@ -20,7 +20,7 @@ interface Step {
   readonly kind: "create" | "change" | "delete" | "drop" | "lease" | "settle" | "put aside";
   readonly pick: number;
   readonly number: number;
-  /** Ends the segment after this step. */
+  /** Whether this operation is the last one in its log segment. */
   readonly isLast: boolean;
 }
 
@@ -58,7 +58,7 @@ class Leader {
     this.#state = state;
   }
 
-  /** Writes the commands of a step. */
+  /** Encodes the log commands for one random queue operation. */
   decide(writer: ByteWriter, step: Step): void {
     this.#index += 1;
     const { queues, topicIdMax } = this.#state;

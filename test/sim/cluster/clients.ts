@@ -43,7 +43,7 @@ const BACK_OFF_MS_MAX = 60;
 const NOT_READY_MS_MAX = 300;
 const HURRY_MS = 500;
 
-/** Result of a call. */
+/** The final outcome of a client's request, after all retries. */
 export type Outcome =
   | { readonly kind: "ok" }
   | { readonly kind: "refused"; readonly code: ErrorCode }
@@ -52,7 +52,7 @@ export type Outcome =
 /** A request of a client, repeated until it succeeds or the client gives up. */
 export interface Call {
   readonly what: string;
-  /** Number of the event in which the call began. */
+  /** Sequence number of the simulation event in which the client began the request. */
   readonly calledAt: number;
   giveUpMs: number;
   /** Whether the request may be repeated if its outcome is unknown. */
@@ -135,7 +135,7 @@ export class Clients {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Runs the next client. */
+  /** Lets the next client that is due take its step. */
   act(): void {
     const { now } = this.#world;
     const client = this.#clients.find(({ nextMs }) => nextMs <= now);
@@ -146,7 +146,7 @@ export class Clients {
     else this.#lost(client, call, "in time");
   }
 
-  /** Handles the end of a process, which ends its connections. */
+  /** Handles the exit of a node's process, which breaks the connections of its clients. */
   nodeEnded(node: ClusterNode): void {
     for (const client of this.#clients) {
       const { call } = client;
@@ -163,9 +163,9 @@ export class Clients {
     }
   }
 
-  // -- a call
+  // -- Sending, retrying and completing a client's request
 
-  /** Starts a call of a client. */
+  /** Starts a client's request, which is retried until it succeeds or the client gives up. */
   start(
     client: Client,
     fields: Omit<Call, "calledAt" | "giveUpMs" | "attempts" | "isUncertain" | "at">,
@@ -212,7 +212,7 @@ export class Clients {
     client.nextMs = this.#world.now + 1 + this.#prng.below(elapsedMsMax);
   }
 
-  /** Handles an attempt with an unknown outcome. */
+  /** Handles an attempt that got no reply, so that the client cannot know whether the request took effect. */
   #lost(client: Client, call: Call, what: string): void {
     this.#world.trace.event("lost", `c${client.id} ${call.what}: no answer (${what})`);
     call.at = undefined;
@@ -221,7 +221,7 @@ export class Clients {
     else this.#end(client, { kind: "unknown" });
   }
 
-  /** Whether a reply belongs to the current attempt. */
+  /** Whether a reply belongs to the attempt that the client still waits for, rather than to an earlier one. */
   #isAwaited(client: Client, call: Call, attempt: number): boolean {
     return client.call === call && call.at !== undefined && call.attempts === attempt;
   }
@@ -266,7 +266,7 @@ export class Clients {
     if (this.isClosing) client.nextMs = NEVER;
   }
 
-  /** Starts a call whose reply is a promise. */
+  /** Starts a client's request to a broker method that returns a promise. */
   ask<T>(
     client: Client,
     fields: {
@@ -299,7 +299,7 @@ export class Clients {
     });
   }
 
-  // -- requests
+  // -- Choosing a client's next request; requests for topics and consumer groups
 
   #begin(client: Client): void {
     const { plan, ledger } = this.#world;
@@ -332,7 +332,7 @@ export class Clients {
     else if (act < 80) this.#delete(client, topic);
     else if (act >= 95) this.#visit(client, topic);
     else if (plan.hasRetention) this.#retain(client, topic);
-    // No call was started.
+    // If the random choice started no request, the client tries again shortly.
     if (client.call === undefined) client.nextMs = this.#world.now + 1 + this.#prng.below(20);
   }
 
@@ -479,7 +479,7 @@ export class Clients {
     });
   }
 
-  // -- reads
+  // -- Reading records and checking the replies
 
   #read(client: Client, topic: LedgerTopic, isLinearizable: boolean): void {
     const { ledger, plan, trace } = this.#world;
@@ -573,7 +573,7 @@ export class Clients {
     });
   }
 
-  // -- produces
+  // -- Sending produce requests and checking the replies
 
   #produce(client: Client, topic: LedgerTopic): void {
     const { plan } = this.#world;
@@ -774,7 +774,7 @@ export class Clients {
     });
   }
 
-  /** Handles the end of a call that sent a produce request. */
+  /** Handles the final outcome of a produce request, after all retries. */
   ended(produce: Produce, outcome: Outcome): void {
     produce.isOpen = false;
     if (produce.fate === "stored" || produce.fate === "weak") return;

@@ -29,7 +29,7 @@ const COPY_MS_MAX = 200;
 /** Faults that this class does not inject at random: the network or the operator does. */
 const ELSEWHERE: readonly string[] = ["breaks", "clogs", "members", "copy"];
 
-/** All faults of a simulation. */
+/** Injects and ends the faults of one cluster simulation. */
 export class ClusterFaults {
   nextMs: number;
   readonly #world: ClusterWorld;
@@ -68,7 +68,7 @@ export class ClusterFaults {
       this.#strikeMs = this.#drawStrike();
       const kind = this.#pick(this.#kinds);
       const any = this.#pick(this.#world.nodes);
-      // Faults of the leader have more effects.
+      // Prefer the leader as the target, because its faults affect the cluster most.
       const leader = this.#prng.chance(0.3) ? this.#leader() : undefined;
       this.#do(kind, leader ?? any);
     }

@@ -52,7 +52,7 @@ export class Invariants {
     );
   }
 
-  /** Checks one node. */
+  /** Checks the invariants of one node after an event. */
   look(node: ClusterNode): void {
     claim(!node.servesTooEarly, `${node.id} serves requests before its new log files are open`);
     const { replica } = node;
@@ -146,7 +146,7 @@ export class Invariants {
     const { commitIndex, configuration } = raft;
     const term = raft.terms.at(commitIndex);
     if (term === undefined) return;
-    // One step can commit entries with one configuration and apply the next one.
+    // One Raft step can commit entries under the old membership and then apply a new one, so accept a majority of either.
     const configurations = [configuration, marks.configuration ?? configuration];
     const isHeld = configurations.some(
       (one) =>

@@ -35,7 +35,7 @@ interface Change {
   cas: number | undefined;
 }
 
-/** An attempt without a final reply. */
+/** One attempt of a key change or transaction that has no final reply yet. */
 interface Sent {
   readonly what: string;
   readonly client: Client;
@@ -281,7 +281,7 @@ export class KeyCalls {
     return produce;
   }
 
-  // -- replies
+  // -- Sending key changes and transactions to a node, and checking the replies
 
   /** Sends a request to a node under a new request id (`waiter`). */
   hand(
@@ -314,7 +314,7 @@ export class KeyCalls {
     return sent;
   }
 
-  /** Handles a success reply. */
+  /** Handles a success reply to a key change or a transaction. */
   produced(node: ClusterNode, generation: number, waiter: number, outcome: Produced): void {
     const sent = this.#taken(node, generation, waiter);
     const isLater = outcome.synced === 2;
@@ -327,7 +327,7 @@ export class KeyCalls {
     if (!isLater) this.#clients.answered(sent.client, sent.call, sent.attempt, node);
   }
 
-  /** Handles an error reply. */
+  /** Handles an error reply to a key change or a transaction. */
   refused(node: ClusterNode, generation: number, waiter: number, refusal: Refusal): void {
     const sent = this.#taken(node, generation, waiter);
     sent.isOver = true;

@@ -22,14 +22,14 @@ import { claim } from "../shadow.ts";
 import type { Produce } from "./operations.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
 
-/** An applied entry. */
+/** A log entry that at least one node has applied. */
 export interface LedgerEntry {
   readonly term: number;
   readonly checksum: number;
   readonly timestampMs: number;
 }
 
-/** A record: its produce request, and its position in it. */
+/** A committed record, identified by its produce request and its position in that request. */
 export interface LedgerRecord {
   readonly produce: Produce;
   readonly place: number;
@@ -40,7 +40,7 @@ export interface LedgerPartition {
   floor: number;
 }
 
-/** A topic, which may be deleted. */
+/** A topic according to the committed log entries. Deleted topics are kept, too. */
 export interface LedgerTopic {
   readonly id: number;
   readonly name: string;

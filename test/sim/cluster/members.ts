@@ -16,9 +16,9 @@ export class MemberClient {
   nextMs: number;
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
-  /** Whether a change with an unknown outcome may still take effect. */
+  /** Whether a membership change with an unknown outcome may still take effect. */
   #hasUnknown = false;
-  /** Number of the current change, to ignore late replies to earlier ones. */
+  /** Number of the current membership change, to ignore late replies to earlier ones. */
   #change = 0;
   #at: ClusterNode | undefined;
 
@@ -45,7 +45,7 @@ export class MemberClient {
     return choices.length === 0 ? undefined : choices[this.#prng.below(choices.length)];
   }
 
-  /** Starts a change, or gives up one that takes too long. */
+  /** Starts a membership change, or gives up one that takes too long. */
   act(): void {
     this.nextMs = this.#world.now + 1 + this.#prng.below(THINK_MS_MAX);
     if (this.#at !== undefined) {
@@ -59,7 +59,7 @@ export class MemberClient {
     this.#ask(leader, leader.broker);
   }
 
-  /** Handles the end of a process, which may lose a reply. */
+  /** Handles the exit of a node's process: a membership change that was sent to that node gets no reply. */
   nodeEnded(node: ClusterNode): void {
     if (this.#at !== node) return;
     this.#ended("connection lost");

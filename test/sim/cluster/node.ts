@@ -44,7 +44,7 @@ interface Durable {
   readonly terms: TermRuns;
 }
 
-/** The last seen indexes of a node, and its Raft configuration at that time. */
+/** A node's log indexes (commit, applied, ...) and Raft configuration at the last check of the invariants. */
 interface Marks {
   commitIndex: number;
   appliedIndex: number;
@@ -59,7 +59,7 @@ const NO_MARKS: Marks = {
   configuration: undefined,
 };
 
-/** A node, running or not. */
+/** One node of a simulated cluster. The object stays the same across crashes and restarts. */
 export class ClusterNode {
   readonly id: string;
   readonly priority: number;
@@ -129,7 +129,7 @@ export class ClusterNode {
     this.disk = this.#newDisk();
   }
 
-  /** Creates a disk, empty by default. */
+  /** Creates the node's simulated disk with these files; empty by default. */
   #newDisk(files?: SimDirectory): SimDisk {
     const prng = this.#diskPrng.fork(`disk ${this.life}`);
     const { reads } = this.#world.plan;
@@ -284,7 +284,7 @@ export class ClusterNode {
     return this.#node?.isOpening === true && (this.#node.live ?? this.broker) !== undefined;
   }
 
-  /** Removes the replica and remembers its durable log. */
+  /** Drops the node's `Replica` object, after noting which log entries were durable. */
   #forget(): void {
     this.noteDurable();
     this.replica = undefined;

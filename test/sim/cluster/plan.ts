@@ -39,13 +39,13 @@ export interface ClusterFaultPlan {
   readonly members: boolean;
 }
 
-/** All decisions of a seed. */
+/** The parameters of one cluster simulation, all derived from its seed. */
 export interface ClusterPlan {
   /** Number of voters at the start. */
   readonly voters: number;
   /** Number of nodes that are not members at the start. */
   readonly spares: number;
-  /** Removals leave at least this number of voters. */
+  /** The simulated operator never removes voters below this number. */
   readonly votersMin: number;
   /** Whether the cluster exists at the start. Otherwise the voters form it. */
   readonly isFormed: boolean;

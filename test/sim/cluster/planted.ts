@@ -85,7 +85,7 @@ export function canShow(bug: ClusterBug, { faults, keyShare, queueShare }: Clust
   }
 }
 
-/** Disk options without which the disk itself would detect the bug. */
+/** Turns off those checks of the simulated disk that would catch a planted bug before the simulation does. */
 export function plantedDisk(bug: ClusterBug | undefined): Partial<SimDiskOptions> {
   if (bug === "two_writes_in_flight") return { appendsMax: 2 };
   return bug === "truncation_in_place" ? { writesOnce: false } : {};
@@ -164,7 +164,7 @@ export function plantClusterBug(
     case "lease_not_logged":
     case "late_worker_counts":
     case "dead_letter_copied_again":
-      // `plantEverywhere` or the fault that deletes the file plants these bugs.
+      // Nothing to plant in the replica: `plantEverywhere` or the fault that deletes a file plants the bugs above.
       return;
     case "two_writes_in_flight":
       writeTwo(node, replica);
@@ -200,7 +200,7 @@ export function plantClusterBug(
 
 const isChanged = new WeakSet<Transport>();
 
-/** Changes incoming messages, only once per transport. */
+/** Makes a transport pass its incoming messages through `change`. Further calls for the same transport do nothing. */
 function changeDeliveries(transport: Transport, change: (delivery: Delivery) => Delivery): void {
   if (isChanged.has(transport)) return;
   isChanged.add(transport);

@@ -101,7 +101,7 @@ export class QueueLedger {
     queue.next[partition] = nextOffset;
   }
 
-  /** Handles the change of a message. */
+  /** Checks a committed command that changes the state of a queue message, and applies it to the model. */
   message(command: CommandCursor, header: EntryHeader): void {
     const queue = this.#queues.get(command.topicId);
     if (queue?.topic.isAlive !== true) return;

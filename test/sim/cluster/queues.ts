@@ -41,7 +41,7 @@ export class QueueCalls {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Whether the next request uses a queue. */
+  /** Decides at random whether a client's next request goes to a work queue. */
   isNext(): boolean {
     const { queueShare } = this.#world.plan;
     return queueShare > 0 && this.#prng.chance(queueShare);
@@ -132,7 +132,7 @@ export class QueueCalls {
     }
   }
 
-  /** Settles a message, which the worker may have lost or settled before. */
+  /** Settles (for example, acknowledges) a leased message. The lease may have expired or been settled before. */
   #settle(client: Client): void {
     const place = this.#prng.below(this.#taken.length);
     const taken = this.#taken[place] as Taken;
@@ -180,7 +180,7 @@ export class QueueCalls {
     let pauseMs = 100;
     const answer = broker?.queues.lease(request).leased.then((leased) => {
       if (!leased.ok || leased.value.messages.length === 0) return succeed([]);
-      // With small thresholds, a reply has only one message.
+      // Ask again without a pause: with small random limits, a reply may hold only one message.
       pauseMs = 0;
       const settlements = leased.value.messages.map(
         ({ lease }) => ({ kind: "ack", lease }) as const,

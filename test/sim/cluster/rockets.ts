@@ -31,7 +31,7 @@ export class RocketCalls {
     return this.#share > 0 && this.#prng.chance(this.#share);
   }
 
-  /** Creates the topic or writes to it. */
+  /** Starts a client request that creates the in-memory topic, or writes to it if it exists. */
   begin(client: Client): void {
     const topicId = this.#world.ledger.rocketId;
     if (topicId === undefined) {
@@ -47,7 +47,7 @@ export class RocketCalls {
     const count = 1 + this.#prng.below(5);
     const what = `rocket ${++this.#produces} to ${topicId}/${partition} count ${count}`;
     const body = encodeText("r".repeat(count));
-    // Each value is one letter.
+    // The start and end position of each record in the batch: every value is one byte long.
     const ranges = Int32Array.from({ length: 2 * count }, (_, i) => (i + 1) >> 1);
     const request = {
       topicId,

@@ -30,7 +30,7 @@ const SETTLE_MS_MAX = 240_000;
 /** Number of events after which a healthy cluster counts as being in an endless loop. */
 const SETTLE_EVENTS_MAX = 120_000;
 const MENDING_MS = 200;
-/** Number of final checks; a check is repeated after a node has found and repaired damage. */
+/** Maximum number of attempts at the final check, which is repeated after a node has found and repaired damage. */
 const LOOKS_MAX = 20;
 /** Longest time until a stopped node is started again, in milliseconds. */
 const DOWN_MS_MAX = 1500;
@@ -69,7 +69,7 @@ export class ClusterWorld {
   /** Errors of promises; checked after each event. */
   readonly #thrown: { readonly node: ClusterNode; readonly error: unknown }[] = [];
   readonly #afterwards: (() => void)[] = [];
-  /** The node of the current event. */
+  /** The node whose event the simulation is running now. */
   #present: ClusterNode | undefined;
 
   constructor(seed: number, options: ClusterWorldOptions = {}) {
@@ -169,7 +169,7 @@ export class ClusterWorld {
     this.#present = before;
   }
 
-  /** Passes a reply on when it arrives, unless the process has ended. */
+  /** Calls `take` with a node's reply when the promise resolves, unless the node's process has ended by then. */
   later<T>(node: ClusterNode, answer: Promise<T>, take: (value: T) => void): void {
     const { life } = node;
     const isGone = (): boolean => !node.isUp || node.life !== life;
@@ -185,7 +185,7 @@ export class ClusterWorld {
       });
   }
 
-  /** Checks a reply. An error is thrown after the current event. */
+  /** Runs a check of a node's reply. If the check fails, its error is thrown after the current simulation event. */
   judge(node: ClusterNode, look: () => void): void {
     try {
       look();
@@ -254,7 +254,7 @@ export class ClusterWorld {
     node.startMs = this.now + 1 + this.scheduler.below(this.isHealed ? 50 : DOWN_MS_MAX);
     this.clients.nodeEnded(node);
     this.members.nodeEnded(node);
-    // Drop errors of the ended process, but keep violations in its replies.
+    // Discard the pending errors of the exited process, except for violated guarantees found in its replies.
     const others = this.#thrown.filter(
       (thrown) => thrown.node !== node || thrown.error instanceof Violation,
     );

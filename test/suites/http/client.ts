@@ -20,7 +20,7 @@ export const CONTRACT_SETTINGS = {
   RF_LOG_LEVEL: "error",
 } as const;
 
-/** Options of a request. */
+/** Options of an HTTP request that a test sends. */
 export interface CallOptions {
   readonly body?: string | Uint8Array | object;
   readonly headers?: Readonly<Record<string, string>>;
@@ -28,7 +28,7 @@ export interface CallOptions {
   readonly token?: string | null;
 }
 
-/** A complete reply. */
+/** An HTTP reply whose body has been read completely. */
 export interface Reply {
   readonly status: number;
   readonly headers: Headers;

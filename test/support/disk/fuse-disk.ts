@@ -46,7 +46,7 @@ const DIRECT_IO = 1;
 
 const disk = new VolatileDisk(Number(mebibytes) * 2 ** 20);
 let isDead = false;
-/** A power cut that replaces the next flush, when most data is in the cache. */
+/** A scheduled power cut. It happens instead of the next flush, when the most data is in the write cache. */
 let armed: (() => void) | undefined;
 
 const device = openSync("/dev/fuse", "r+");

@@ -36,7 +36,7 @@ export interface PowerMount {
   readonly mend: () => void;
   /** Turns the power on and mounts the file system again. All processes that used it must have ended. */
   readonly restore: () => Promise<void>;
-  /** Unmounts and deletes everything. */
+  /** Unmounts the file system and deletes its disk. Returns what the disk lost in power cuts. */
   readonly end: () => Promise<Losses>;
 }
 

@@ -13,7 +13,7 @@ export type Cut = (typeof CUTS)[number];
 /** A simulated disk with a volatile write cache. */
 export class VolatileDisk {
   readonly bytes: number;
-  /** Unflushed writes at power cuts, and the bytes of them that were lost; since the start. */
+  /** Totals over all power cuts: the number of unflushed writes, and how many of their bytes were lost. */
   readonly lost = { writes: 0, bytes: 0 };
   flushes = 0;
   /** The content that reads return. */

@@ -74,7 +74,7 @@ const first = (kind: string): string => {
   return name;
 };
 
-/** Returns false for an expected error, and throws any other one. */
+/** Returns false if a parser rejected its input with an expected error, and rethrows any other error. */
 function refused(error: unknown): boolean {
   if (error instanceof FatalError || error instanceof FileError) return false;
   throw error;
@@ -113,7 +113,7 @@ const STATE_NAME = named("base")[0] ?? first("delta");
 const CLUSTER = (decodeChecked(FILES.bytesOf(META_FILE)) as { readonly clusterId: string })
   .clusterId;
 
-/** All items of a state file. */
+/** Reads a state file (the node's saved state), and returns each of its items as text. */
 function itemsOf(files: ByteFiles): readonly string[] {
   const reader = new StateFileReader(
     files,
@@ -145,7 +145,7 @@ function directory(
     weight,
     seeds: [new Uint8Array(8)],
     run: (input, random) => {
-      // The input decides whether a file is damaged: an unchanged seed damages nothing.
+      // If the fuzzer has not mutated the input, damage no file: the intact directory must be readable.
       if (same(input, new Uint8Array(8))) return read(FILES.withFile("nothing", new Uint8Array(0)));
       const file = oneOf(random, FILES.list());
       const bytes = random.chance(0.1) ? input : spoilBytes(random, FILES.bytesOf(file));
@@ -183,7 +183,7 @@ function madeUp(random: Parameters<ParserTarget["run"]>[1]): Uint8Array {
   try {
     parts = partsOf(spoiled);
   } catch {
-    // Without a valid list of parts, no data follows.
+    // The damaged backup header has no valid list of parts, so the backup gets no data after the header.
   }
   for (const [i, { bytes }] of parts.slice(0, 4).entries()) {
     const size = Number.isSafeInteger(bytes) && bytes > 0 ? Math.min(bytes, 65_536) : 1;

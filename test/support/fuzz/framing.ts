@@ -4,7 +4,7 @@
 /** A malformed or unusual request. */
 export interface Shape {
   readonly name: string;
-  /** Expected reaction. `closed`: an error or nothing, then the connection ends. `waits`: the node waits for more bytes. */
+  /** How the node must react. `closed`: it closes the connection, with or without an error. `waits`: it waits for more bytes. */
   readonly wanted: "closed" | "waits" | "anything";
   /**
    * @param inner A complete request that the node must not execute.
@@ -88,7 +88,7 @@ const UNUSUAL = {
   "a TLS hello": "\u0016\u0003\u0001\u0002\u0000\u0001\u0000\u0001\u00fc\u0003\u0003",
 };
 
-/** Requests whose end does not arrive. */
+/** Incomplete HTTP requests: the end of the headers or of the body never arrives. */
 const INCOMPLETE = {
   "lines that end with CR alone": "GET ECHO HTTP/1.1\rHost: node\r\r",
   "a body that does not come": `${POST}Content-Length: 100\r\n\r\nhalf`,

@@ -19,7 +19,7 @@ export const FUZZ_SETTINGS: Readonly<Record<string, string>> = {
   RF_IDEMPOTENCY_KEYS_MAX: "10000",
 };
 
-/** Options of a run. */
+/** Options of one run of the HTTP fuzzer. */
 export interface FuzzOptions {
   readonly url: string;
   readonly pid: number;
@@ -31,7 +31,7 @@ export interface FuzzOptions {
   readonly progress?: (text: string) => void;
 }
 
-/** Result of a run. */
+/** Result of one run of the HTTP fuzzer: the faults found, request counts, and the node's resource use. */
 export interface FuzzOutcome extends ResourceUse {
   readonly faults: readonly string[];
   readonly requests: number;

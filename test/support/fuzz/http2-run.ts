@@ -27,7 +27,7 @@ export interface Http2FuzzOptions {
   readonly progress?: (text: string) => void;
 }
 
-/** Result of a run. */
+/** Result of one run of the HTTP/2 fuzzer: the faults found, connection counts, and the node's resource use. */
 export interface Http2FuzzOutcome extends ResourceUse {
   readonly faults: readonly string[];
   readonly stories: number;
@@ -101,7 +101,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
 }
 
 /**
- * Sends a story on a new connection, and reads replies for a while or not at all.
+ * Sends a sequence of frames on a new connection, and reads replies for a while or not at all.
  * @param isPatient The client waits ten times as long, because earlier clients left before a slow node had answered.
  * @returns the number of header blocks.
  */
@@ -225,7 +225,7 @@ async function checkStored(
 ): Promise<number> {
   const seen = new Set<string>();
   for await (const { value } of storedRecords(url, "whole", TOPIC, (text) => oracle.fault(text))) {
-    // Other records come from damaged requests.
+    // Skip values that the fuzzer did not generate: they come from requests whose bytes were damaged.
     if (!drawers.some(({ markers }) => markers.has(value))) continue;
     if (seen.has(value)) oracle.fault(`${value} ran twice`);
     seen.add(value);

@@ -276,7 +276,7 @@ export class Http2Stories {
     return Uint8Array.from({ length: count }, () => this.below(256));
   }
 
-  /** A valid request. */
+  /** The frames of a valid HTTP/2 request. */
   request(stream: number): Uint8Array {
     if (this.chance(0.6)) return headers(stream, request("GET", oneOf(this.random, PATHS)), ALL);
     const marker = `${this.u32().toString(16)}.${this.u32().toString(16)}`;

@@ -111,7 +111,7 @@ const proto = (
   errors: [error],
 });
 
-/** A type whose values take no bytes. */
+/** A random Avro type whose values are encoded in zero bytes. */
 const emptyType = (random: Prng): Schema =>
   oneOf<Schema>(random, [
     "null",
@@ -328,7 +328,7 @@ const PROTO_CASES: readonly ((random: Prng) => NastyCase)[] = [
       Buffer.from([10, ...varint(2 ** (20 + random.below(11))), ...new Uint8Array(1000)]),
     ),
   (random) => {
-    // Every message has a value for each field, also when it takes no bytes.
+    // Even an empty Protobuf message decodes to a default value for each of its fields.
     const fields = Array.from({ length: 8000 }, (_, i) => `int32 f${i} = ${i + 1};`).join(" ");
     const record = new Uint8Array(800_000 + random.below(100_000) * 2);
     for (let i = 0; i < record.length; i += 2) record[i] = 10;

@@ -7,9 +7,9 @@ import { oneOf, spoilBytes } from "./values.ts";
 /** A parser under test. */
 export interface ParserTarget {
   readonly name: string;
-  /** Valid inputs. */
+  /** Valid inputs of the parser, which the fuzzer mutates. */
   readonly seeds: readonly Uint8Array[];
-  /** Relative frequency; default 1. Slow parsers have a lower one. */
+  /** How often the fuzzer picks this parser, relative to the others; default 1. Slow parsers have a lower weight. */
   readonly weight?: number;
   /**
    * Parses an input. Throws on an unexpected error, and if the parser accepted damaged data.
@@ -18,7 +18,7 @@ export interface ParserTarget {
   readonly run: (input: Uint8Array, random: Prng) => boolean;
 }
 
-/** Result of a run. */
+/** Result of one run of the parser fuzzer: the faults found, and the inputs that each parser got and accepted. */
 export interface ParserOutcome {
   readonly faults: readonly string[];
   readonly cases: ReadonlyMap<string, { readonly cases: number; readonly taken: number }>;

@@ -56,7 +56,7 @@ interface Document {
 /** All routes of an OpenAPI document. */
 export function routesOf(document: unknown): readonly FuzzRoute[] {
   const { paths, components } = document as Document;
-  // Recursive schemas end at some depth.
+  // Expand a schema only to a limited depth, because schemas can be recursive.
   const whole = (schema: unknown, depth = 0): unknown => {
     if (typeof schema !== "object" || schema === null) return schema;
     if (Array.isArray(schema)) return schema.map((item) => whole(item, depth));
@@ -92,7 +92,7 @@ export const MARKER = /q\d+q\d+q/g;
 const WHOLE_NODE = /^\/(admin\/(?!sealed\/gc)|ha\/)/;
 /** Routes with large constant replies; the fuzzer rarely calls them. */
 const LARGE = /^\/(swagger|openapi|docs|admin\/backup)/;
-/** The id of the node, and the wildcard for all topics. */
+/** Matches the node's id and the wildcard for all topics. Authorised admin requests of the fuzzer must not contain them. */
 const FORBIDDEN = /"node1"|node1|"\*"/;
 
 /** Generates random requests for the HTTP fuzzer. */

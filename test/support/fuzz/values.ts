@@ -29,7 +29,7 @@ const SCHEMAS = [
   'syntax = "proto3"; message M { repeated string a = 1; ',
 ];
 
-/** Values for parameters with a known meaning. */
+/** A plausible value for a request parameter whose name the fuzzer knows, such as `topic`. */
 function named(random: Prng, name: string): unknown {
   switch (name) {
     case "topic":

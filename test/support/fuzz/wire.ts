@@ -25,7 +25,7 @@ export class Wire {
   garbage = "";
   readonly #methods: string[] = [];
   #received = Buffer.alloc(0);
-  /** Pieces that are not yet appended to `#received`: appending each one would take quadratic time for large replies. */
+  /** Chunks from the socket not yet in `#received`: appending each one would take quadratic time for large replies. */
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
   /** Number of bytes that are expected before parsing can succeed; a guess for a chunked reply. */
@@ -59,7 +59,7 @@ export class Wire {
     wire.#socket = socket;
     if (socket === undefined) {
       wire.#end();
-      // The connection may still succeed later.
+      // The abandoned connection attempt may still succeed: close its socket then.
       opening.then((opened) => opened.terminate()).catch(() => undefined);
     }
     return wire;

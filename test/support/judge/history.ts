@@ -139,11 +139,11 @@ interface Span {
   readonly calledAt: number;
   /** Time of the reply. `Infinity`: the operation may take effect at any later time. */
   readonly returnedAt: number;
-  /** Start position. An operation that returned before this one began must not end behind it. */
+  /** Start in the linearization order. An operation that returned before this one was called must not end after this position. */
   readonly from: number;
-  /** End position. An operation that begins after this one returned must not start before it. */
+  /** End in the linearization order. An operation called after this one returned must not start before this position. */
   readonly to: number;
-  /** The operation may return an old state, so only its end position is used. */
+  /** Whether the operation may be a stale read. Only its end in the linearization order is then used. */
   readonly isStaleAllowed: boolean;
 }
 
@@ -329,7 +329,7 @@ function checkKeys(
   }
 }
 
-/** Checks by time that no operation is ordered before one that returned before it began. */
+/** Checks real-time order: if operation A returned before B was called, B must not be linearized before A. */
 function checkOrder(where: string, spans: readonly Span[], faults: string[]): void {
   const byCall = [...spans].sort((left, right) => left.calledAt - right.calledAt);
   const byReturn = spans
@@ -437,7 +437,7 @@ function checkKey(
   const spans: Span[] = [];
   for (const operation of operations)
     if (operation.kind === "keyWrite") checkKeyWrite(operation, states, casOf, spans, faults);
-  /** Time of the first request for each state, if known. */
+  /** For each version of the key: when the write that created it was first sent, if known. */
   const begunAt = new Map(spans.map(({ from, calledAt }) => [from, calledAt]));
   const reads = operations
     .filter((operation) => operation.kind === "keyRead")

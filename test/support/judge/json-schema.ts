@@ -20,7 +20,7 @@ export function schemaProblems(
   const complain = (rule: string): void => {
     problems.push(`${place}: ${JSON.stringify(value)} ${rule}`);
   };
-  // The other rules apply only to a value of the right type.
+  // Check `type` first: the other schema keywords apply only to a value of the right type.
   if (typeof type === "string" && !hasType(value, type)) {
     complain(`is no ${type}`);
     return problems;

@@ -106,7 +106,7 @@ export class LogOracle {
       const committed = await committedOffset(url, this.#topic, "workers", partition);
       if (committed < commits.sure || committed > commits.asked)
         this.faults.push(`commit of ${partition}: ${committed}, not ${JSON.stringify(commits)}`);
-      // An offset that a client has read must not go back either.
+      // Once a committed offset has been read, it must never decrease, even if its commit was not acknowledged.
       commits.sure = Math.max(commits.sure, committed);
     }
   }

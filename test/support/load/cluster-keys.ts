@@ -15,7 +15,7 @@ const TTL_MS_MAX = 1500;
 const PAUSE_MS_MAX = 20;
 const WATCH_MS_MAX = 20_000;
 
-/** The reply to an attempt; undefined if the outcome is unknown. */
+/** A node's reply to one HTTP request; undefined if the outcome is unknown. */
 type Answer = { readonly status: number; readonly fields: KeyFields } | undefined;
 
 type KeyFields = ReplyFields & {

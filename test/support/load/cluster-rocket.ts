@@ -19,7 +19,7 @@ type Send = (
   | undefined
 >;
 
-/** Writes to the topic while other clients are active. */
+/** Writes to the in-memory topic alongside the other clients, and checks that no offset is assigned twice. */
 export class ClusterRocket {
   /** A description of each offset that was assigned twice. */
   readonly faults: string[] = [];

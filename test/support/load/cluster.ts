@@ -49,7 +49,7 @@ interface Write {
   readonly calledMs: number;
 }
 
-/** The reply to an attempt; undefined if the outcome is unknown. */
+/** A node's reply to one HTTP request; undefined if the outcome is unknown. */
 type Answer = { readonly status: number; readonly fields: ReplyFields } | undefined;
 
 /** Clients of one topic for any number of rounds. */
@@ -201,7 +201,7 @@ export class ClusterLoad implements AsyncDisposable {
     await Promise.allSettled(this.#clients);
   }
 
-  // -- one client
+  // -- The loop of one client and its operations
 
   async #client(): Promise<void> {
     const { random } = this.#options;
@@ -355,7 +355,7 @@ export class ClusterLoad implements AsyncDisposable {
     });
   }
 
-  // -- requests
+  // -- Choosing a node and sending HTTP requests to it
 
   #any(): ClusterNode | undefined {
     // Include paused nodes: a client cannot know which nodes are paused.

@@ -96,7 +96,7 @@ export class Load {
     return { ended };
   }
 
-  /** Stops after the current requests. */
+  /** Makes the writers stop after their current requests. */
   stop(): void {
     this.#isStopping = true;
   }

@@ -1,5 +1,5 @@
 // Typical uses of a node, as clients that never stop: sessions, locks, counters, documents, logs, tenants, job queues,
-// replays, many partitions. Each act is one small step of such a use.
+// replays, many partitions. Each call of `act` is one small step of such a use.
 
 import { gzipSync } from "node:zlib";
 import type { Prng } from "../../../src/lib/prng.ts";

@@ -99,12 +99,12 @@ export interface Recovered {
   readonly log: RecoveredLog;
   /** Indexes of the replayed entries. */
   readonly replayed: readonly number[];
-  /** Kinds of the items that were loaded from saved state. */
+  /** The kind of each item that recovery loaded from the state files. */
   readonly folded: readonly number[];
   readonly events: readonly string[];
 }
 
-/** Recovers a log and collects all callbacks. */
+/** Recovers a log, and records which entries were replayed and which saved state was loaded. */
 export function recoverFrom(files: SimDirectory): Recovered {
   const replayed: number[] = [];
   const folded: number[] = [];

@@ -119,7 +119,7 @@ export class SegmentBuilder {
     return fileName(this.sequence, "log");
   }
 
-  /** Commit index of the following write frames. */
+  /** The commit index to store in the frame (header) of each further write. */
   commitIndex = 0;
 
   /** Adds one write: a frame and its entries. */

@@ -122,7 +122,7 @@ export async function stranger(port: number, allowHalfOpen = false): Promise<Str
 /** A proxy between two nodes that can change what the dialler sends. */
 export interface Middle extends AsyncDisposable {
   readonly port: number;
-  /** Returns the replacement for each piece of data; undefined: data passes unchanged. */
+  /** Returns what the proxy forwards in place of each received chunk. If undefined, data passes unchanged. */
   change: ((chunk: Uint8Array) => readonly Uint8Array[]) | undefined;
   /** Drops all data without closing the connections. */
   isSilent: boolean;

@@ -7,7 +7,7 @@ import { call, readAll } from "./node-client.ts";
 /** Exit status of a backup that lacks damaged records. */
 export const MISSING = 3;
 
-/** The fields of the output that tests read. */
+/** The fields that tests read from the JSON output of the backup commands. */
 interface Printed {
   readonly ok?: boolean;
   readonly taken_at?: string;

@@ -71,7 +71,7 @@ export class ClusterNode {
   readonly dataDir: string;
   /** Base URL of the HTTP API. */
   readonly url: string;
-  /** `host:port` for other nodes. */
+  /** The `host:port` at which other nodes reach this node for Raft traffic. */
   readonly raftAddress: string;
   readonly raftHost: string;
   readonly raftPort: number;

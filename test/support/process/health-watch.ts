@@ -3,13 +3,13 @@
 
 const PAUSE_MS = 10;
 
-/** The measurement of one or several nodes. */
+/** A running measurement of the `/health` response times of one or several nodes. */
 export interface HealthWatch extends AsyncDisposable {
   /** Ends the measurement. Resolves with the times of all successful requests in ms, shortest first. */
   end(): Promise<readonly number[]>;
 }
 
-/** Starts to measure. Resolves when every node has answered once. */
+/** Starts to measure the response times of `/health`. Resolves when every node has answered once. */
 export async function watchHealth(urls: readonly string[]): Promise<HealthWatch> {
   const child = Bun.spawn([process.execPath, import.meta.path, ...urls], {
     stdin: "pipe",

@@ -35,7 +35,7 @@ export interface NodeOptions {
   /** HTTP port of the node. Default: a free port. */
   readonly port?: number;
   readonly dataDir: string;
-  /** Settings. Of the environment of the tests, the node receives only paths and `RF_HTTP_THREADS`. */
+  /** Environment variables of the node. From the test process, it inherits only paths and `RF_HTTP_THREADS`. */
   readonly env?: Readonly<Record<string, string>>;
   readonly args?: readonly string[];
   /** Command in front of the program, such as `strace`. */

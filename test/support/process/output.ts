@@ -8,7 +8,7 @@ export interface RecordedVoice extends Voice {
   readonly complaints: string[];
 }
 
-/** Creates an output without a terminal. */
+/** Creates a stand-in for a command's stdout and stderr that records the lines and is not a terminal. */
 export function recordedVoice(): RecordedVoice {
   const printed: string[] = [];
   const complaints: string[] = [];

@@ -23,7 +23,7 @@ export interface Sample {
   readonly text: string | undefined;
 }
 
-/** What a sample has printed. */
+/** The exit status and the output of a code sample from the documentation. */
 export interface Output {
   readonly status: number;
   readonly printed: string;
@@ -80,7 +80,7 @@ export function samplesOf(blocks: readonly Block[]): Sample[] {
 const endlessOf = (line: string) => ENDLESS.find(({ command }) => command.test(line));
 
 /**
- * Runs samples on a new node. Endless commands run after all others: each must print what it is for, and end after Ctrl-C.
+ * Runs samples on a new node. Endless commands run after all others: each must print its expected text, and end after Ctrl-C.
  * @throws Error if a command writes to standard error, or if an endless command does not work.
  */
 export async function runSamples(samples: readonly Sample[]): Promise<readonly Output[]> {

@@ -72,7 +72,7 @@ export class SimCluster {
     return cluster;
   }
 
-  /** The nodes that form the cluster. */
+  /** The founding members of the cluster, without the nodes that join later. */
   get founders(): readonly SimMember[] {
     return this.nodes.slice(0, this.options.voters ?? 3);
   }

@@ -22,7 +22,7 @@ export interface PlantedBugs {
   ignoresBufferChanges: boolean;
 }
 
-/** An atomic change of names: each name gets a file or is removed. */
+/** An atomic change of directory entries: each file name is linked to a file or removed. */
 type NameChange = ReadonlyMap<string, SimFile | undefined>;
 
 const QUARANTINE = "quarantine/";

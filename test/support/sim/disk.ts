@@ -30,7 +30,7 @@ export interface SimDiskOptions {
   readonly sectorBytes?: 512 | 4096;
   /** Free space in bytes; default 1 TiB. */
   readonly freeBytesLimit?: number;
-  /** Whether a read completes by itself or in a separate step. */
+  /** Whether a read completes by itself in a microtask, or only when the simulation calls `step`. */
   readonly reads?: "microtask" | "step";
   /** Appends may only overwrite zeros, because no byte of a segment is written twice. */
   readonly writesOnce?: boolean;
@@ -46,7 +46,7 @@ interface AppendUnderWay {
   readonly end: number;
   readonly position: number;
   readonly token: number;
-  /** Copy of the bytes at submission. */
+  /** A copy of the append's buffer, taken when the append was submitted. */
   readonly submitted: Uint8Array;
 }
 
@@ -331,7 +331,7 @@ export class SimDisk implements MeasuredDisk {
     return mixed;
   }
 
-  /** Writes a random part of the sectors. */
+  /** Simulates a torn append: writes a random subset of its sectors. */
   #writeInPart({ file, name, position, submitted }: AppendUnderWay): void {
     for (let at = 0; at < submitted.length; at += this.files.sectorBytes) {
       if (this.#prng.chance(0.5)) continue;

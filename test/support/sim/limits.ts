@@ -1,4 +1,4 @@
-// Values that all simulated nodes share.
+// Limits and helpers that all simulated nodes share.
 
 import { assert } from "../../../src/lib/assert.ts";
 import type { LiveNode, Node } from "../../../src/node/mod.ts";

@@ -44,7 +44,7 @@ export interface Stored {
   readonly duplicate: number;
 }
 
-/** A node, running or not. */
+/** One node of a simulated cluster. The object stays the same across crashes and restarts. */
 export class SimMember {
   readonly id: string;
   disk: SimDisk;
@@ -124,7 +124,7 @@ export class SimMember {
     return `${this.id} ${JSON.stringify({ role, term, leaderId, lastIndex, commitIndex, appliedIndex, synced: log.syncedIndex, isReady, isFenced, voters, learners, disk: this.disk.pending })}`;
   }
 
-  // -- starts and crashes
+  // -- Starting, killing and restarting the node
 
   /** Starts the process. Throws if the start fails. */
   start(): void {
@@ -255,7 +255,7 @@ export class SimMember {
     this.said.push({ event, fields });
   }
 
-  // -- for the cluster
+  // -- Methods with which the simulated cluster runs this node's events
 
   /** Time of the next event of this node. */
   get nextMs(): number {
@@ -281,7 +281,7 @@ export class SimMember {
     return true;
   }
 
-  // -- for tests
+  // -- Methods with which tests send requests and inspect the node
 
   /** Sends a produce request and returns its id (`waiter`). An immediate error is also recorded in `outcomes`. */
   send(

@@ -40,7 +40,7 @@ interface Flight {
   readonly readyMs: number;
 }
 
-/** A connection on which `from` sends. */
+/** A simulated connection that carries messages in one direction, from the node `from` to the node `to`. */
 interface Stream {
   readonly from: SimTransport;
   readonly to: SimTransport;
@@ -66,7 +66,7 @@ interface Stream {
 
 type Act = () => void;
 
-/** All nodes and their connections. */
+/** The simulated network: the transports of all nodes, and the connections between them. */
 export class SimNetwork {
   nowMs = 0;
   /** Number of failed connection attempts, by `from to`. */
@@ -163,7 +163,7 @@ export class SimNetwork {
     this.#touch(clogged);
   }
 
-  /** A random connection, with a probability given per million connections; usually undefined. */
+  /** Picks a random connection for a fault, with a probability given per million connections; usually undefined. */
   #struck(perMillion: number): Stream | undefined {
     const { length } = this.#streams;
     if (perMillion === 0 || length === 0) return undefined;
@@ -171,7 +171,7 @@ export class SimNetwork {
     return this.#streams[this.#prng.below(length)];
   }
 
-  /** Number of events that are possible now. */
+  /** Number of network events, such as deliveries, that `step` could run now. */
   get deliverable(): number {
     return this.#acts().length;
   }
@@ -199,7 +199,7 @@ export class SimNetwork {
     return true;
   }
 
-  // -- for the transports
+  // -- Methods that the simulated transports call
 
   /** The open connection on which `from` sends to a node. */
   outgoing(from: SimTransport, to: string): Stream | undefined {
@@ -244,7 +244,7 @@ export class SimNetwork {
     }
   }
 
-  // -- events
+  // -- Finding and running the network events that are due
 
   #acts(): Act[] {
     const acts: Act[] = [];
@@ -511,7 +511,7 @@ class SimTransport implements Transport {
     return Promise.resolve();
   }
 
-  // -- for the network
+  // -- Methods that the simulated network calls on a transport
 
   /** Time of the next connection attempt. */
   get dialMs(): number {

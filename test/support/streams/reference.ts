@@ -15,7 +15,7 @@ export const value: fc.Arbitrary<Value> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom<Value[]>([1], ["1", 2], { k: 1 }, [], {}) },
 );
 
-/** Records with some of the fields. Most times are valid. */
+/** Generates random records. Each has some of the known fields, and most have a valid timestamp. */
 export const records: fc.Arbitrary<TimedRecord[]> = fc
   .array(
     fc.record({
@@ -68,7 +68,7 @@ const test = fc.oneof(
   fc.record({ field, op: fc.constant("exists"), value: fc.boolean() }),
 );
 
-/** Filter conditions. */
+/** Generates a random list of filter conditions for a query. */
 export const filter = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: test },

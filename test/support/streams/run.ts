@@ -62,7 +62,7 @@ export function runQuery(
   return { rows, aggregates, consumed, counts: run.counts, matched: run.matched, run };
 }
 
-/** A join with default values. */
+/** Completes a partial join specification with default values. */
 export function joinSpec(
   spec: Partial<Parameters<typeof compileJoin>[0]>,
 ): Parameters<typeof compileJoin>[0] {

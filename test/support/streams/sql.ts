@@ -32,7 +32,7 @@ export const rows: fc.Arbitrary<Row[]> = fc.array(
   { maxLength: 25 },
 );
 
-/** The rows as records. Decimals are numbers in JSON, and `id` is the position. */
+/** Converts table rows to JSON records. Decimals become JSON numbers, and `id` is the row's index. */
 export const recordsOf = (list: readonly Row[]): TimedRecord[] =>
   list.map(({ d, ...rest }, id) => {
     const json = JSON.stringify({ ...rest, id });
@@ -68,7 +68,7 @@ export interface Both<T> {
 const COMPARISONS = { eq: "=", ne: "<>", lt: "<", le: "<=", gt: ">", ge: ">=" } as const;
 const comparison = fc.constantFrom(...(Object.keys(COMPARISONS) as (keyof typeof COMPARISONS)[]));
 
-/** A condition that is false, and not null, for a missing field. */
+/** Pairs a filter condition with its SQL, which is made to yield false instead of NULL for a missing field. */
 const test = (ours: Condition, sql: string): Both<Condition> => ({
   ours,
   sql: `coalesce(${sql}, false)`,

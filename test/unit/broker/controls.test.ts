@@ -455,7 +455,7 @@ describe("the limit", () => {
     const answers = await Promise.all(asked);
 
     const refused = answers.filter((answer) => !answer.ok);
-    // One request is in progress, and a thousand can wait for it.
+    // The broker runs one request and queues a thousand more. It refuses the rest.
     expect(refused.length).toBe(199);
     expect(answers.slice(0, 1001).every((answer) => answer.ok)).toBe(true);
     expect(node.replica.state.topicCount).toBe(3);

@@ -1,10 +1,10 @@
-// A listing of keys reads a limited number of keys per turn, even if it skips most of them.
+// A listing of keys reads a limited number of keys per event loop turn, even if it skips most of them.
 
 import { expect, test } from "bun:test";
 import { decodeText } from "../../../src/lib/bytes.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
-/** Maximum number of keys that a turn reads: those of one step, and the first key of the next step. */
+/** Most keys that a listing may read in one event loop turn: `listedPerStepMax`, plus the key at which it resumes. */
 const TURN_KEYS_MAX = 51;
 const OPTIONS: SimNodeOptions = { tuning: { broker: { listedPerStepMax: 50 } } };
 
@@ -52,7 +52,7 @@ test("a listing skips many expired keys in several steps", () => {
   const short = list(node, 1);
   expect(short.keys).toEqual(["b"]);
   expect(short.walkedMax).toBeLessThanOrEqual(TURN_KEYS_MAX);
-  // The remaining expired keys are still stored.
+  // The remaining expired keys are still stored, so a full listing must skip them, too.
   const whole = list(node, 5);
   expect(whole.keys).toEqual(["b", "c"]);
   expect(whole.walkedMax).toBeLessThanOrEqual(TURN_KEYS_MAX);

@@ -5,7 +5,7 @@ import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts
 
 const OPTIONS: SimNodeOptions = { settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 160 } };
 
-/** Writes many keys, and lets the clock tick from time to time. */
+/** Writes many idempotency keys, and lets the clock tick from time to time. */
 function writeMuch(node: SimNode, topic: number, from: number, count: number): void {
   for (let i = from; i < from + count; i++) {
     node.produce(topic, "x", { idempotencyKey: `much-${i}` });
@@ -26,7 +26,7 @@ test("a retry is recognized, even after another topic has written ten times as m
 
   expect(node.replica.state.keys.size).toBe(160);
   for (let i = 0; i < 10; i++) expect(isKnown(i)).toMatchObject({ firstOffset: i, duplicate: 1 });
-  // The newest keys of the other topic are also kept.
+  // The newest idempotency keys of the busy topic are also kept.
   const again = node.outcome(node.send(logs, "x", { idempotencyKey: "much-1550" }));
   expect(again).toMatchObject({ duplicate: 1 });
   node = node.restarted(OPTIONS);

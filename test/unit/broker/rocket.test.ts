@@ -113,7 +113,7 @@ test("a consumer group is durable, and cannot commit beyond the last record, eve
 
   node = node.crashed({ rocket: LIMITS });
   expect(node.broker.committedOffset(topic, 0, "g")).toBe(0);
-  // The next record has a higher offset than the committed one.
+  // After the crash, new records get offsets above the group's committed offset, so the group misses none.
   expect(node.produce(topic, "y")).toBe(BLOCK);
 });
 

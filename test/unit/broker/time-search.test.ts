@@ -9,7 +9,7 @@ const SMALL = {
   limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, tailBytes: 1 << 14, mergeBytesMin: 1 },
 };
 
-/** Searches all partitions, and returns one offset for each. */
+/** Looks up a timestamp in all partitions of a topic, and returns one offset for each. */
 function search(node: SimNode, topic: number, partitions: number, timeMs: number) {
   const found = node.broker.findTime(topic, [...Array(partitions).keys()], timeMs);
   while (!found.isDone) {

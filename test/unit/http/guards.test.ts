@@ -244,7 +244,7 @@ test("a token for some topics and namespaces reaches no others, for any spelling
     await (
       await fetch(`${server.url}${path}`, { headers: { authorization: `Bearer ${token}` } })
     ).text();
-  // The records and keys exist, and the token can read those in its scope.
+  // Control check: the protected records and keys do exist, and each token can read those in its scope.
   expect(await read("all", "/broker/consume/theirs/g/0?offset=0")).toContain(secrets[0] ?? "");
   expect(await read("all", "/kv/theirs/key")).toContain(secrets[1] ?? "");
   expect(await read("narrow", "/kv/mine.a/key")).toContain(btoa("of mine.a"));

@@ -15,7 +15,7 @@ import { LoopTrace } from "../../../src/lib/loop-trace.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A stream of the given pieces. `ring` fires all pending timeouts. */
+/** Creates a streamed reply that sends the given chunks. `ring` fires all pending timeouts. */
 function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
   const alarms = new Set<() => void>();
   const after = (_ms: number, ring: () => void) => {

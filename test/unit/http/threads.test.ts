@@ -115,7 +115,7 @@ test("metrics contain the requests of all threads", async () => {
 test("keys that HTTP threads write keep their values, and count by method and for no topic", async () => {
   await using node = await startHttpNode({ RF_HTTP_THREADS: "1" });
   for (let i = 0; i < 3; i++) await post(`${node.url}/broker/topics/t/produce`, "x");
-  // Together the values are larger than the shared memory, which is overwritten while they wait.
+  // Together the values exceed the memory shared between threads, so it is overwritten while the puts are still pending.
   const values = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(60_000, `${i}`));
   const urlOf = (i: number): string => `${node.url}/kv/n/k${i}`;
 

@@ -54,7 +54,7 @@ test.each(["uring", "worker"] as const)(
       if (tokens.length === 2) resolve();
     };
 
-    // The long job writes and syncs 64 pieces, the append only one.
+    // Preallocating the segment takes 64 writes and syncs, and the append only one, so the append must finish first.
     const header = new Uint8Array(8);
     disk.run({ kind: "prepare_segment", name: "log", bytes: 64 << 20, header }, 1);
     disk.append(file, disk.allocate(8), 0, 8, 0, 2);

@@ -46,7 +46,7 @@ function written(mergeBytesMin: number): SimNode {
   return node;
 }
 
-/** The numbers of the missing records. The records alternate between the two partitions. */
+/** Converts missing offset ranges to record numbers in produce order. The records alternate between two partitions. */
 const numbersOf = (missing: readonly MissingRecords[]): readonly number[] =>
   missing
     .flatMap(({ partition, offset, endOffset }) =>

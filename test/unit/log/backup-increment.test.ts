@@ -27,7 +27,7 @@ const stored = (name: string, bytes: Uint8Array): StoredBackup => ({
   },
 });
 
-/** A collection of backups by their identity. */
+/** Takes backups and keeps them by id, so that a restore can find the earlier backups that an incremental one needs. */
 class Shelf {
   readonly all = new Map<string, StoredBackup>();
 
@@ -133,7 +133,7 @@ test("a backup is refused if an earlier one lacks a required part", () => {
   const whole = shelf.take(node);
   const increment = shelf.take(node, whole.held);
   const { mark } = identify(whole.backup);
-  // Replace the full backup with one that does not contain the files itself.
+  // Store the incremental backup under the full backup's id, so that the files it refers to are missing.
   shelf.all.set(JSON.stringify(mark), increment.backup);
 
   expect(() => shelf.restore(increment.backup)).toThrow("a later backup");

@@ -56,7 +56,7 @@ const refusal = (bytes: Uint8Array): string => {
   }
 };
 
-/** A node with all kinds of data. */
+/** Creates a node with records, idempotency keys, group offsets, an in-memory topic, an added partition and deleted data. */
 function busyNode(records = 40): { node: SimNode; topic: number } {
   const node = SimNode.ready(simDisk(), OPTIONS);
   const topic = node.topic("t", 2);

@@ -20,7 +20,7 @@ const SMALL = {
 /** More seeds find rare errors: `AYDER_SEEDS=1000`. */
 const SEEDS = Number(process.env["AYDER_SEEDS"] ?? 25);
 const PARTITIONS = 3;
-/** Id of the topic that is read. */
+/** Id of the topic that is not deleted, whose records the tests read back. */
 const KEPT = 2;
 
 const plan = (node: SimNode): RepairPlan => {

@@ -24,7 +24,7 @@ import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
 
 describe("a segment header", () => {
   const header = { sequence: 7, salt: 0xfe_dc_ba_98, fileBytes: 2 ** 26, clusterId: CLUSTER_ID };
-  /** A changed header with a valid checksum. */
+  /** Encodes a segment header, applies `change` to its bytes, and makes the checksum valid again. */
   const changed = (change: (bytes: Uint8Array) => void): Uint8Array => {
     const bytes = encodeSegmentHeader(header);
     change(bytes);

@@ -12,7 +12,7 @@ const LIMITS = {
   segmentsKept: 0,
 };
 
-/** Runs the clock and background work. */
+/** Advances the node's clock in steps of 100 ms, and lets its background work run. */
 function pass(node: SimNode, times: number): void {
   for (let i = 0; i < times; i += 1) {
     node.clock.pass(100);

@@ -430,7 +430,7 @@ describe("a cluster member", () => {
       segments: [segment],
       hardState: { membership: others, commitIndex: 2 },
     });
-    // The remaining entries end after the committed ones.
+    // Damage entry 5. The log then ends at entry 4, which is still beyond the commit index 2.
     flip(files, segment.name, (segment.entries[4] ?? 0) + 16);
 
     expect(recoverFrom(files).log.appliedChain.index).toBe(2);

@@ -16,7 +16,7 @@ import {
 
 const text = (bytes: string): Uint8Array => new TextEncoder().encode(bytes);
 
-/** The bytes that a sender with this secret would send. */
+/** Encodes messages as the frames that a peer with this cluster secret would send. */
 function framesOf(messages: readonly string[], secret: string): Uint8Array {
   const session = new ClusterKey(secret).sessionOf(new Uint8Array(32));
   const outbox = new Outbox(session.dialler);
@@ -29,7 +29,7 @@ function framesOf(messages: readonly string[], secret: string): Uint8Array {
   return new Uint8Array(Buffer.concat(written));
 }
 
-/** Sends a message and waits until it has left the node, so that each message is a separate piece. */
+/** Sends a message and waits until it has left the node, so that each message is a separate socket write. */
 async function say(from: PeerNode, to: string, message: string): Promise<void> {
   expect(from.transport.send(to, "urgent", [text(message)])).toBe(true);
   await untilTrue("it was handed over", () => from.transport.link(to).unsentBytes === 0);
@@ -180,7 +180,7 @@ describe("an attacker on the network", () => {
 
   test("a frame with a forged tag ends the connection and is not delivered", async () => {
     const texts = await tamper(async (one, between) => {
-      // The sequence number and checksum are correct, but the tag was made with another key.
+      // The forged frame has a correct sequence number and checksum, but its authentication tag was made with another key.
       between.change = () => [framesOf(["first", "forged"], "guessed").subarray(45)];
       await say(one, "other", "second");
     });

@@ -39,7 +39,7 @@ describe("a leader answers a read", () => {
     step(state, { kind: "persisted", index: 12, term: 5 });
     acknowledge(state, "b", 12);
     step(state, { kind: "read", context: 2 });
-    // The second read arrived during the first round, so it needs a round of its own.
+    // The second read arrived during the first round of leadership confirmation, so it needs a round of its own.
     const first = confirm(state, "b", 1);
     expect(first.reads).toEqual([{ context: 1, index: 11 }]);
     expect(first.messages).toMatchObject([{ round: 2 }, { round: 2 }]);

@@ -144,7 +144,7 @@ test("a voter that lost its disk is re-synced with files, and votes again", () =
   expectWhole(cluster, topic);
 });
 
-/** Counts the pieces of files that a node receives. */
+/** Counts the file chunks that a node receives during a re-sync. */
 function countPieces(node: SimMember): { count: number } {
   const pieces = { count: 0 };
   node.transport.tap = (delivery) => {
@@ -241,7 +241,7 @@ test("the leader sends a piece that its full send queue refused as soon as the q
   late.start();
   cluster.until(() => late.hasSaid("receiving_files"));
 
-  // The receiver requests a lost piece again after two seconds.
+  // The re-sync must finish in under two seconds, after which the receiver would request a lost file chunk again.
   cluster.until(() => late.hasSaid("files_installed"), 1900);
 
   expect(refused).toBeGreaterThan(9);

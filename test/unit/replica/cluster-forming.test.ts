@@ -5,7 +5,7 @@ import { META_FILE } from "../../../src/log/format/metadata.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** Number of file operations that covers joining a cluster and a part of the following start. */
+/** Enough file operations to cover a node's joining of a cluster and a part of its following start. */
 const JOIN_PRIMITIVES = 24;
 
 /** The cluster ids in the metadata of the nodes; empty for a node that belongs to no cluster. */

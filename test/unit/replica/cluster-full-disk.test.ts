@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { SimCluster } from "../../support/sim/cluster.ts";
 
-/** Free space for which a node cannot create another segment. */
+/** Bytes of free disk space that are too few for another segment. */
 const FULL_BYTES = 1 << 12;
 /** Time in which a leader offers leadership to a node of higher priority several times. */
 const OFFERS_MS = 60_000;

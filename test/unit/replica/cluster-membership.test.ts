@@ -102,7 +102,7 @@ test("a removed node is no longer waited for, and cannot become leader", () => {
   const waiter = leader.send(topic, "x");
   cluster.pass(500);
 
-  // The majority of two voters is both.
+  // With two voters, a write needs both of them, so it waits for the stalled disk.
   expect(leader.isAnswered(waiter)).toBe(false);
   other.disk.isStalled = false;
   leader.stored(waiter);

@@ -14,7 +14,7 @@ const LIMITS = {
   segmentsKept: 0,
   mergeBytesMin: 1,
   scrubPassMs: 1e12,
-  // No records are moved unless the test requests it.
+  // Disable background reclaiming: records move to archives only when the test requests it.
   reclaimBytesPerSecond: 0,
 };
 /** Number of records of 8 KiB, most of which are deleted. Seven of them fill a segment. */

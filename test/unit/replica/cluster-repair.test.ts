@@ -281,7 +281,7 @@ test("a node whose newest entries are damaged returns as a new incarnation, is r
   expect(node.entries()).toEqual(cluster.leader().entries());
 });
 
-/** Files to damage, and the positions. */
+/** For each kind of essential metadata: the files and byte positions to damage so that the node cannot read it. */
 const USELESS: Readonly<Record<string, readonly (readonly [string, number])[]>> = {
   manifest: [[MANIFEST_FILE, 0]],
   state: [

@@ -71,7 +71,7 @@ test("a leader stops counting the old acknowledgements of a voter when it meets 
   wiped.start();
   cluster.until(() => leader.hasSaid("member_returned_empty"));
 
-  // The new membership is only proposed at this point.
+  // The new membership is only proposed so far, so the wiped node is still listed as a voter.
   expect(leader.replica.membership.voters).toContain(wiped.id);
   expect(matchOf()).toBe(0);
 });

@@ -89,7 +89,7 @@ test.each(["corruptSyncedSector", "breakSyncedSector"] as const)(
       const { nextOffset = -1, isRepairing } = refused as DamagedRecords;
       expect({ life, isRepairing }).toEqual({ life, isRepairing: false });
       expect(nextOffset).toBeWithin(3, 15);
-      // The records before the damaged one, and those after it.
+      // The records before and after the damaged ones are still readable.
       expect(node.values(topic, 0, 0, 3).map(([first]) => first)).toEqual([0, 1, 2]);
       const rest = node.values(topic, 0, nextOffset, 20).map(([first]) => first);
       expect(rest).toEqual(Array.from({ length: 20 - nextOffset }, (_, i) => nextOffset + i));

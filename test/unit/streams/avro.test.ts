@@ -21,7 +21,7 @@ const avro = (schema: unknown, more: Partial<DecodeSpec> = {}): DecodeSpec => ({
 const record = (...fields: readonly object[]) => ({ type: "record", name: "R", fields });
 const encode = (schema: unknown, value: unknown): Uint8Array =>
   new Uint8Array(avsc.Type.forSchema(schema as avsc.Schema, { wrapUnions: true }).toBuffer(value));
-/** Writes with one schema and reads with another. */
+/** Encodes a value with the writer's Avro schema and decodes it with the reader's. */
 const resolve = (writer: unknown, reader: unknown, value: unknown) =>
   decodeOne(avro(reader, { writer_schema: writer }), encode(writer, value));
 const refusalOf = (schema: unknown, more: Partial<DecodeSpec> = {}) => {

@@ -45,7 +45,7 @@ const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] =
   ["", "", 0, true],
   ["\uffff", "\u{1f600}", -1, false],
   ["\u{1f600}", "\u{1f601}", -1, false],
-  // Everything else has no order.
+  // Values other than numbers and texts have no order: they can only be equal or unequal.
   [true, true, undefined, true],
   [true, false, undefined, false],
   [true, 1, undefined, false],

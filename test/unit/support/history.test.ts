@@ -299,7 +299,7 @@ describe("checkHistory()", () => {
   });
 });
 
-/** Changes some offsets. All reads are linearizable and return only the end of the log. */
+/** Shifts some offsets of a history at random, and turns every read into a linearizable read of the end offset only. */
 function distorted(history: readonly Timed[], prng: Prng): Timed[] {
   return history.map((operation) => {
     const isMoved = prng.chance(0.3);

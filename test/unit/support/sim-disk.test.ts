@@ -31,7 +31,7 @@ function simDisk(seed: number, options: Partial<SimDiskOptions> = {}): SimDisk {
 
 const SEEDS = Array.from({ length: 200 }, (_, seed) => seed);
 
-/** Expects that the seeds have shown exactly these results. */
+/** Expects that the runs with all seeds together produced every outcome in `all`, and no other. */
 function expectSeen(seen: ReadonlySet<string>, all: readonly string[]): void {
   expect([...seen].sort()).toEqual([...all].sort());
 }

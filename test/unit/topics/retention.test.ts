@@ -1,4 +1,4 @@
-// The retention rule of a partition, valid names, and the partition of a key. The last two must never change.
+// Which retention rule applies to a partition. Also name validation and key partitioning, which must never change.
 
 import { expect, test } from "bun:test";
 import { encodeText } from "../../../src/lib/bytes.ts";

@@ -260,6 +260,7 @@ export class ClusterTransport implements Transport {
     if (peer?.outgoing !== link) return;
     peer.renewAtMs = Number.POSITIVE_INFINITY;
     peer.hello = link.peer;
+    peer.isDenied = false;
     peer.connects += 1;
     this.#logger.info("connected_to", { peer: link.target, url: link.peer?.httpUrl });
   }

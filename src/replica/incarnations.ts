@@ -38,7 +38,7 @@ export class Incarnations {
     if (this.#removedEpoch > epoch) return true;
     if (!members.some(({ nodeId }) => nodeId === self.nodeId)) return true;
     const others = voters.filter((nodeId) => nodeId !== self.nodeId);
-    const denials = others.filter((nodeId) => transport.link(nodeId).isDenied === true);
+    const denials = others.filter((nodeId) => transport.link(nodeId).isDenied);
     return denials.length > others.length / 2;
   }
 

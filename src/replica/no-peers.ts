@@ -5,6 +5,7 @@ import type { PeerLink, Transport } from "./ports.ts";
 
 const NOBODY: PeerLink = {
   isConnected: false,
+  isDenied: false,
   hello: undefined,
   unsentBytes: 0,
   bytesSent: 0,

@@ -50,7 +50,7 @@ export interface PeerAddress {
 export interface PeerLink {
   readonly isConnected: boolean;
   /** The peer refused the last connection, because it does not know this node as a member. */
-  readonly isDenied?: boolean;
+  readonly isDenied: boolean;
   /** The peer's last handshake; undefined before the first connection. */
   readonly hello: PeerHello | undefined;
   /** Bytes that `send` has accepted and the kernel has not. */

@@ -239,9 +239,11 @@ export function transportSuite(name: string, make: () => Promise<TransportWorld>
       one.transport.setPeers(addresses("other"));
       await world.until(() => world.failures("one", "other") > 1);
       expect(other.deliveries).toEqual([]);
+      expect(one.transport.link("other").isDenied).toBe(true);
 
       other.transport.setPeers(addresses("one"));
       await world.until(() => isLinked(one, other));
+      expect(one.transport.link("other").isDenied).toBe(false);
     });
 
     test("setPeers() closes the connections to removed peers", async () => {

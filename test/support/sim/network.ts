@@ -308,6 +308,8 @@ export class SimNetwork {
     if (hello === undefined) return;
     const isThere = to !== undefined && !to.isDead && to.hello !== undefined;
     const isOpen = !this.#isBlocked(from.id, toId) && !this.#isBlocked(toId, from.id);
+    if (isThere && isOpen && !to.peers.has(from.id)) from.deniedBy.add(toId);
+    else from.deniedBy.delete(toId);
     if (!isThere || !isOpen || !to.lets(hello)) {
       const pair = `${from.id} ${toId}`;
       this.failures.set(pair, (this.failures.get(pair) ?? 0) + 1);
@@ -422,6 +424,8 @@ class SimTransport implements Transport {
   isWakeOwed = false;
   /** Time of the next connection attempt for each peer. */
   readonly peers = new Map<string, number>();
+  /** Peers that refused this node's last connection attempt, because they do not know it as a member. */
+  readonly deniedBy = new Set<string>();
   /** The latest connection on which this node sends to each peer, open or not. */
   readonly streams = new Map<string, Stream>();
   /** Time of the next connection attempt; undefined until it is computed. */
@@ -475,6 +479,7 @@ class SimTransport implements Transport {
     const stream = this.peers.has(nodeId) ? this.#network.outgoing(this, nodeId) : undefined;
     return {
       isConnected: stream !== undefined,
+      isDenied: this.deniedBy.has(nodeId),
       hello: this.#met.get(nodeId),
       unsentBytes: stream === undefined ? 0 : this.#network.unsentBytes(stream),
       bytesSent: this.#bytesSent.get(nodeId) ?? 0,

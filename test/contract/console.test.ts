@@ -92,6 +92,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
         await page.getByLabel("Name").fill(topic);
         await press("button", "Create topic");
         await press("link", topic);
+        await page.getByText("0 messages").waitFor();
         for (const [value, key] of [
           ['{"item":"lamp","n":1}', "u1"],
           ["<script>alert(1)</script>", "u2"],
@@ -123,6 +124,69 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
     },
   );
 
+  /** Sends a request to the node with the token of the console. */
+  async function post(route: string, body: string): Promise<void> {
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    const reply = await fetch(`${node.url}${route}`, { method: "POST", headers, body });
+    expect(reply.status).toBe(200);
+  }
+
+  const focusedText = (page: Page) => page.evaluate("document.activeElement.textContent");
+
+  test("a link keeps the keyboard focus when its table is updated", async () => {
+    await post("/broker/topics", '{"name":"busy","partitions":4}');
+    await open({}, async (page) => {
+      await enter(page);
+      await page.getByRole("link", { name: "Topics" }).click();
+      await page.getByRole("link", { name: "busy" }).focus();
+      await post("/broker/topics/busy/produce", "x");
+      await page.getByRole("row", { name: "busy 4 1 " }).waitFor();
+      expect(await focusedText(page)).toBe("busy");
+    });
+  });
+
+  test("a form that waits for a reply hides its last result, keeps the focus, and is not sent twice", async () => {
+    await post("/broker/topics", '{"name":"slow","partitions":1}');
+    await open({}, async (page) => {
+      await enter(page);
+      await page.getByRole("link", { name: "Topics" }).click();
+      await page.getByRole("link", { name: "slow" }).click();
+      const write = page.getByRole("button", { name: "Write message" });
+      await write.press("Enter");
+      await page.getByText("Stored at offset 0").waitFor();
+      const released = Promise.withResolvers<void>();
+      let requests = 0;
+      await page.route("**/produce", async (route) => {
+        requests += 1;
+        await released.promise;
+        await route.continue();
+      });
+      await write.press("Enter");
+      await page.keyboard.press("Enter");
+      expect(await page.getByText("Stored at offset").count()).toBe(0);
+      released.resolve();
+      await page.getByText("Stored at offset 1").waitFor();
+      expect(requests).toBe(1);
+      expect(await focusedText(page)).toBe("Write message");
+    });
+  });
+
+  test("the button of a key that has changed deletes the version that is shown", async () => {
+    await post("/kv/locks/a", "first");
+    await open({}, async (page) => {
+      page.on("dialog", (dialog) => dialog.accept());
+      await enter(page);
+      await page.getByRole("link", { name: "Keys" }).click();
+      await page.getByLabel("Namespace").first().fill("locks");
+      await page.keyboard.press("Enter");
+      await page.getByRole("cell", { name: "first" }).waitFor();
+      await post("/kv/locks/a", "second");
+      await page.getByRole("cell", { name: "second" }).waitFor();
+      await page.getByRole("button", { name: "Delete" }).click();
+      await page.getByText("no such keys").waitFor();
+    });
+  });
+
   test("SQL and keys work by keyboard, in a narrow window and in dark mode", async () => {
     const options = { viewport: NARROW, colorScheme: "dark" } as const;
     await open(options, async (page) => {
@@ -145,7 +209,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       await store.getByLabel("Key", { exact: true }).fill("a/1");
       await store.getByLabel("Value").fill("waiting");
       await store.getByRole("button").click();
-      await page.getByText("Stored as version 1").waitFor();
+      await page.getByText("Stored as version").waitFor();
     });
   });
 

@@ -1,6 +1,6 @@
 // The cluster view of the console: shows which node is the leader, and which nodes lag behind or are down.
 
-import { make } from "../../lib/page/dom.ts";
+import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields } from "./api.ts";
 import { link, number, section, table, type View } from "./parts.ts";
 
@@ -26,7 +26,8 @@ export function clusterView(): View {
       leader === null
         ? "No node leads at the moment. Writes wait for an election."
         : `${leader} leads ${count} ${count === 1 ? "node" : "nodes"}, in term ${term}.`;
-    nodes.replaceChildren(
+    update(
+      nodes,
       table(
         "Nodes",
         ["node", "role", "state", "behind", "version", "address"],

@@ -1,8 +1,8 @@
 // Consumer groups: how far they are behind, and where they continue. Work queues: how many messages are in which state.
 
-import { make } from "../../lib/page/dom.ts";
+import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
-import { button, duration, form, link, number, section, table, type View } from "./parts.ts";
+import { deleteButton, duration, form, link, number, section, table, type View } from "./parts.ts";
 
 const pathOf = ({ topic, group }: Fields): string => `/broker/groups/${part(topic)}/${part(group)}`;
 
@@ -16,12 +16,10 @@ export const groupTable = (groups: readonly Fields[], refresh: () => Promise<voi
       group.group,
       `${number(group.lag)} records`,
       group.lag === 0 ? "" : duration(group.lag_ms),
-      button(
+      deleteButton(
         "Delete",
-        async () => {
-          await call(pathOf(group), { method: "DELETE" });
-          await refresh();
-        },
+        pathOf(group),
+        refresh,
         `Delete the group ${group.group} of ${group.topic}? If it reads again, it starts at the first record.`,
       ),
     ]),
@@ -33,7 +31,7 @@ export function groupsView(): View {
   const list = make("div");
   const refresh = async (): Promise<void> => {
     const { groups } = await call("/broker/groups");
-    list.replaceChildren(groupTable(groups, refresh));
+    update(list, groupTable(groups, refresh));
   };
   const reset = form(
     [
@@ -73,7 +71,8 @@ export function groupsView(): View {
       if (shown.mode !== "queue") return `${wanted["group"]} commits offsets and is no work queue`;
       const names = ["ready", "leased", "delayed", "dead", "waiting_workers", "trouble"];
       const cells = names.map((name) => String(shown[name] ?? "none"));
-      queue.replaceChildren(
+      update(
+        queue,
         table(
           "Work queue",
           names.map((name) => name.replace("_", " ")),

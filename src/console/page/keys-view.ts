@@ -1,8 +1,11 @@
 // Keys and their values, in one namespace at a time.
 
-import { make } from "../../lib/page/dom.ts";
+import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
-import { button, duration, form, section, table, type View } from "./parts.ts";
+import { deleteButton, duration, form, section, table, type View } from "./parts.ts";
+
+const pathOf = (namespace: string, key: string): string =>
+  `/kv/${part(namespace)}/${key.split("/").map(part).join("/")}`;
 
 /** Decodes base64 to text. Returns the base64 unchanged when the bytes are not text. */
 function textOf(base64: string): string {
@@ -22,7 +25,8 @@ export function keysView(): View {
     if (shown === undefined) return;
     const { namespace, prefix } = shown;
     const { keys } = await call(`/kv/${part(namespace)}?values=1&limit=100&prefix=${part(prefix)}`);
-    list.replaceChildren(
+    update(
+      list,
       table(
         "Keys",
         ["key", "value", "version (cas)", "expires in", ""],
@@ -31,17 +35,10 @@ export function keysView(): View {
           textOf(value).slice(0, 200),
           cas,
           ttlMs === 0 ? "never" : duration(ttlMs),
-          button(
+          deleteButton(
             "Delete",
-            async () => {
-              await call(
-                `/kv/${part(namespace)}/${key.split("/").map(part).join("/")}?cas=${cas}`,
-                {
-                  method: "DELETE",
-                },
-              );
-              await refresh();
-            },
+            `${pathOf(namespace, key)}?cas=${cas}`,
+            refresh,
             `Delete the key ${key}?`,
           ),
         ]),
@@ -69,8 +66,7 @@ export function keysView(): View {
     ],
     "Store key",
     async ({ namespace = "", key = "", value = "" }) => {
-      const path = `/kv/${part(namespace)}/${key.split("/").map(part).join("/")}`;
-      const { cas } = await call(path, { method: "PUT", body: value });
+      const { cas } = await call(pathOf(namespace, key), { method: "PUT", body: value });
       await refresh();
       return `Stored as version ${cas}`;
     },

@@ -66,7 +66,8 @@ export function messages(topic: string): HTMLElement {
       });
   });
   search.querySelector(".row")?.append(follow);
-  search.requestSubmit();
+  // List the newest messages when the view opens. Browsers submit a form only once it is part of the document.
+  queueMicrotask(() => search.requestSubmit());
   return make("div", [search, list]);
 }
 

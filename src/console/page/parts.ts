@@ -1,7 +1,7 @@
 // The parts that all views consist of: sections, tables, forms and numbers.
 
-import { make, say } from "../../lib/page/dom.ts";
-import { wordsOf } from "./api.ts";
+import { make, say, unlessBusy } from "../../lib/page/dom.ts";
+import { call, wordsOf } from "./api.ts";
 
 /** A cell of a table. */
 export type Cell = string | number | Node;
@@ -66,23 +66,24 @@ export function link(text: string, href: string): HTMLAnchorElement {
   return element;
 }
 
-/** A button that runs `act`, after an optional confirmation dialog. `tell` shows errors. */
-export function button(
+/** A button that asks `question`, sends `DELETE` to `path` if the user agrees, and then calls `onDeleted`. */
+export function deleteButton(
   text: string,
-  act: () => Promise<unknown>,
-  question?: string,
+  path: string,
+  onDeleted: () => unknown,
+  question: string,
 ): HTMLButtonElement {
   const element = make("button", text);
   element.type = "button";
+  // The path is an attribute, so that `update` never keeps a button that deletes something else.
+  element.value = path;
   element.addEventListener("click", () => {
-    if (question !== undefined && !confirm(question)) return;
-    element.disabled = true;
-    act()
-      .then(() => showError(""))
-      .catch((error: unknown) => showError(wordsOf(error)))
-      .finally(() => {
-        element.disabled = false;
-      });
+    unlessBusy(element, async () => {
+      if (!confirm(question)) return;
+      await call(path, { method: "DELETE" });
+      await onDeleted();
+      showError("");
+    }).catch((error: unknown) => showError(wordsOf(error)));
   });
   return element;
 }
@@ -133,13 +134,10 @@ export function form(
     const values = Object.fromEntries(
       Array.from(new FormData(element), ([name, value]) => [name, String(value)]),
     );
-    submit.disabled = true;
-    handle(values)
-      .then((words) => say(element, words))
-      .catch((error: unknown) => say(element, wordsOf(error), true))
-      .finally(() => {
-        submit.disabled = false;
-      });
+    unlessBusy(submit, async () => {
+      say(element, "");
+      say(element, await handle(values));
+    }).catch((error: unknown) => say(element, wordsOf(error), true));
   });
   return element;
 }

@@ -1,10 +1,20 @@
 // The list of topics, and the view of one topic: its messages, its partitions and a form to write to it.
 
-import { make } from "../../lib/page/dom.ts";
+import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
 import { groupTable } from "./groups-view.ts";
 import { messages } from "./messages.ts";
-import { button, bytes, duration, form, link, number, section, table, type View } from "./parts.ts";
+import {
+  bytes,
+  deleteButton,
+  duration,
+  form,
+  link,
+  number,
+  section,
+  table,
+  type View,
+} from "./parts.ts";
 
 const sumOf = (topic: Fields, read: (partition: Fields) => number): number =>
   topic.partition_details.reduce((sum: number, one: Fields) => sum + read(one), 0);
@@ -25,7 +35,8 @@ export function topicsView(): View {
   const list = make("div");
   const refresh = async (): Promise<void> => {
     const { topics } = await call("/broker/topics?consistency=local");
-    list.replaceChildren(
+    update(
+      list,
       table(
         "Topics",
         ["topic", "partitions", "records", "size", "kept"],
@@ -68,7 +79,8 @@ export function topicView(name: string): View {
     const topic = await call(`/broker/topics/${part(name)}?consistency=local`);
     const found = await call(`/broker/groups?topic=${part(name)}`);
     facts.textContent = `${number(recordsOf(topic))} records, ${bytes(sumOf(topic, (one) => one.bytes))}, kept ${keptOf(topic)}.`;
-    partitions.replaceChildren(
+    update(
+      partitions,
       table(
         "Partitions",
         ["partition", "first offset", "next offset", "size"],
@@ -81,7 +93,7 @@ export function topicView(name: string): View {
         "",
       ),
     );
-    groups.replaceChildren(groupTable(found.groups, refresh));
+    update(groups, groupTable(found.groups, refresh));
   };
   const produce = form(
     [
@@ -96,12 +108,10 @@ export function topicView(name: string): View {
       return `Stored at offset ${stored.offset} of partition ${stored.partition}`;
     },
   );
-  const remove = button(
+  const remove = deleteButton(
     "Delete topic",
-    async () => {
-      await call(`/broker/topics/${part(name)}`, { method: "DELETE" });
-      location.hash = "#/topics";
-    },
+    `/broker/topics/${part(name)}`,
+    () => location.assign("#/topics"),
     `Delete the topic ${name} with all its records?`,
   );
   return {

@@ -54,3 +54,32 @@ export function say(form: HTMLFormElement, text: string, isBad = false): void {
   place.textContent = text;
   place.classList.toggle("is-bad", isBad);
 }
+
+/**
+ * Makes `children` the content of `place`, and keeps the existing nodes that are unchanged. The keyboard focus, selected text and
+ * scroll positions survive. A kept element keeps its old listeners, so elements that act differently must differ in an attribute.
+ */
+export function update(place: Node, ...children: readonly Node[]): void {
+  const before = Array.from(place.childNodes);
+  for (const [i, child] of children.entries()) {
+    const old = before[i];
+    if (old === undefined) place.appendChild(child);
+    else if (old.cloneNode().isEqualNode(child.cloneNode())) update(old, ...child.childNodes);
+    else old.replaceWith(child);
+  }
+  for (const old of before.slice(children.length)) old.remove();
+}
+
+/** Runs `act` unless the button is still busy. Does not set `disabled`, because that takes the keyboard focus away. */
+export async function unlessBusy(
+  button: HTMLButtonElement,
+  act: () => Promise<void>,
+): Promise<void> {
+  if (button.ariaDisabled === "true") return;
+  button.ariaDisabled = "true";
+  try {
+    await act();
+  } finally {
+    button.ariaDisabled = null;
+  }
+}

@@ -1,7 +1,7 @@
 // Shows the state of the visitor's node. It is requested every second while the page is visible, and redrawn when it has
 // changed.
 
-import { find, make, makeTable } from "../../lib/page/dom.ts";
+import { find, make, makeTable, update } from "../../lib/page/dom.ts";
 import { call, Refused, wordsOf } from "./api.ts";
 
 interface View {
@@ -94,7 +94,7 @@ function show(view: View): void {
       : { starting: "Starting a node for you", ended: "Your node has ended: press Start over" }[
           view.state
         ];
-  find("topics", HTMLDivElement).replaceChildren(...(view.topics.length > 0 ? [table(view)] : []));
+  update(find("topics", HTMLDivElement), ...(view.topics.length > 0 ? [table(view)] : []));
   for (const id of ["produce-form", "consume-form"]) offer(find(id, HTMLFormElement), view.topics);
 }
 
@@ -124,6 +124,6 @@ function offer(form: HTMLFormElement, topics: readonly Topic[]): void {
   const list = form.querySelector("select");
   if (list === null) return;
   const chosen = list.value;
-  list.replaceChildren(...topics.map(({ topic }) => make("option", topic)));
+  update(list, ...topics.map(({ topic }) => make("option", topic)));
   if (topics.some(({ topic }) => topic === chosen)) list.value = chosen;
 }

@@ -1,6 +1,6 @@
 // The crash test: its button, its progress, its verdict, and the report as JSON.
 
-import { find, make, makeTable } from "../../lib/page/dom.ts";
+import { find, make, makeTable, unlessBusy } from "../../lib/page/dom.ts";
 import { lines, wordsOf } from "./api.ts";
 
 interface Step {
@@ -43,15 +43,11 @@ export function connectProof(): void {
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const nodes = Number(new FormData(form).get("nodes"));
-    // The button is not disabled, because it would then lose the keyboard focus.
-    if (button.getAttribute("aria-disabled") === "true") return;
-    button.setAttribute("aria-disabled", "true");
-    button.textContent = "Testing";
-    const rest = (): void => {
-      button.removeAttribute("aria-disabled");
+    return unlessBusy(button, async () => {
+      button.textContent = "Testing";
+      await run(nodes);
       button.textContent = "Run crash test";
-    };
-    run(nodes).then(rest, rest);
+    });
   });
 }
 

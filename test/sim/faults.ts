@@ -138,13 +138,13 @@ export class Faults {
 
   /** End of the part of a segment that later sectors prove to be durable. */
   #coveredEnd(node: Node, name: string): number | undefined {
-    const { log } = node.replica;
+    const { log, raft } = node.replica;
     const segment = log.segments.all().find(({ sequence }) => fileName(sequence, "log") === name);
     if (segment === undefined) return undefined;
     if (segment !== log.segments.active)
       return log.syncedIndex > segment.chain.index ? segment.position : undefined;
     const { sectorBytes } = node.disk.files;
-    const isCovered = log.isIdle && !log.needsIdleFrame;
+    const isCovered = log.isIdle && !log.needsIdleFrame(raft.commitIndex);
     return isCovered
       ? Math.floor((segment.position - FRAME_BYTES) / sectorBytes) * sectorBytes
       : undefined;

@@ -98,7 +98,7 @@ describe("services", () => {
     }
   });
 
-  test("rings 1 and 2 have no clock, chance, I/O or waiting", async () => {
+  test("the deterministic modules use no clock, random numbers, I/O or timers", async () => {
     const wrong: string[] = [];
     for (const module of PURE_MODULES) {
       for (const file of await filesOf(`${module}/**/*.ts`, "src")) {
@@ -203,7 +203,7 @@ describe("files", () => {
     }
   });
 
-  test("no file is named by a number or by nothing", () => {
+  test("no file name ends in a number or is as vague as utils", () => {
     const bad = tracked.filter(
       (path) =>
         /^(src|test|bench)\//.test(path) &&
@@ -214,7 +214,7 @@ describe("files", () => {
     expect(bad).toEqual([]);
   });
 
-  test("nothing that is promised is left open", async () => {
+  test("no file has a marker of unfinished work", async () => {
     // The forbidden words are split, so that the test does not match its own source.
     const marks = new RegExp(`\\b(${["TO" + "DO", "FIX" + "ME", "XX" + "X"].join("|")})\\b`);
     const wrong: string[] = [];

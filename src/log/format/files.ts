@@ -26,7 +26,7 @@ export const FILE_KINDS = ["log", "archive", "index", "delta", "base"] as const;
 /** A kind of data file. */
 export type FileKind = (typeof FILE_KINDS)[number];
 
-/** Name of a data file: its sequence number, which is never reused, in twelve digits, and its kind. */
+/** Name of a data file: its sequence number in twelve digits, and its kind. */
 export const fileName = (sequence: number, kind: FileKind): string =>
   `${String(sequence).padStart(12, "0")}.${kind}`;
 

@@ -226,7 +226,7 @@ class Recovery {
       for (const kind of FILE_KINDS) this.#files.remove(fileName(sequence, kind));
     }
     if (incoming.length > 0) this.#files.syncDirectory();
-    // The next manifest does not have to list the deleted files: sequence numbers are never reused.
+    // The next manifest does not have to list the deleted files: their sequence numbers stay reserved.
     this.#manifest = { ...this.#manifest, incoming: [] };
   }
 

@@ -42,17 +42,14 @@ export async function run(options: { readonly size: MicroSize }): Promise<MicroR
 /** Sends large messages over a single socket without a transport. @returns MB per second. */
 async function measureFrames(key: FrameKey | undefined, count: number): Promise<number> {
   const { promise, resolve } = Promise.withResolvers<void>();
-  let received = 0;
-  const reader = new MessageReader(key, () => {
-    received += 1;
-    if (received === count) resolve();
-  });
+  const reader = new MessageReader(key);
   const listener = Bun.listen({
     hostname: "127.0.0.1",
     port: 0,
     socket: {
       data: (_socket, chunk) => {
-        const fault = reader.receive(chunk);
+        const fault = reader.receive(chunk, []);
+        if (reader.messages === count) resolve();
         if (fault !== undefined) throw new Error(fault);
       },
     },
@@ -61,11 +58,9 @@ async function measureFrames(key: FrameKey | undefined, count: number): Promise<
   const message = new Uint8Array(LARGE_BYTES).fill(7);
   let sent = 0;
   const pump = (socket: Bun.Socket): void => {
-    const write = (bytes: Uint8Array, at: number, length: number): number =>
-      socket.write(bytes, at, length);
     do {
       while (sent < count && outbox.push("bulk", [message])) sent += 1;
-    } while (outbox.flush(write) && sent < count);
+    } while (outbox.flush(socket) && sent < count);
   };
   const started = performance.now();
   const socket = await Bun.connect({

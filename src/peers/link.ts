@@ -2,7 +2,7 @@
 
 import type { Socket } from "bun";
 import type { PeerHello } from "../replica/mod.ts";
-import { type FrameFault, SEQUENCE_MAX } from "./frame.ts";
+import { SEQUENCE_MAX } from "./frame.ts";
 import { type HandshakeStep, type RefusalReason, refusalOf } from "./handshake.ts";
 import { type Word, WordReader } from "./hello.ts";
 import type { SessionKeys, Side } from "./keys.ts";
@@ -24,9 +24,8 @@ export interface LinkEnd {
 export interface LinkEvents {
   /** The other side has proved its identity: `link.peer`. */
   opened(link: Link): void;
-  message(link: Link, bytes: Uint8Array): void;
-  /** Called when all bytes of one socket event have been parsed. */
-  received(link: Link): void;
+  /** Called with the messages that one read from the socket has completed; at least one. */
+  received(link: Link, messages: readonly Uint8Array[]): void;
   /** The connection has ended. Called exactly once, for any reason. */
   ended(link: Link, end: LinkEnd): void;
 }
@@ -145,10 +144,11 @@ export class Link {
 
   /** Passes unsent bytes to the kernel, as many as it accepts. */
   flush(): void {
-    if (this.isEnded || !this.#hasRoom) return;
+    const socket = this.#socket;
+    if (socket === undefined || this.isEnded || !this.#hasRoom) return;
     if (this.#greeting.length > 0) {
       const bytes = this.#greeting;
-      this.#greeting = bytes.slice(Math.max(0, this.#write(bytes, 0, bytes.length)));
+      this.#greeting = bytes.slice(Math.max(0, socket.write(bytes)));
       if (this.#greeting.length > 0) {
         this.#hasRoom = false;
         return;
@@ -156,7 +156,7 @@ export class Link {
     }
     const outbox = this.#outbox;
     if (outbox === undefined) return;
-    this.#hasRoom = outbox.flush(this.#write);
+    this.#hasRoom = outbox.flush(socket);
     if (outbox.isExhausted)
       this.end({ reason: "closed", detail: `${SEQUENCE_MAX} frames were sent` });
   }
@@ -204,7 +204,9 @@ export class Link {
   }
 
   #receiveFrames(chunk: Uint8Array): void {
-    const fault: FrameFault | undefined = this.#reader?.receive(chunk);
+    const messages: Uint8Array[] = [];
+    const fault = this.#reader?.receive(chunk, messages);
+    if (messages.length > 0) this.#events.received(this, messages);
     if (fault !== undefined) this.end({ reason: "bad_frame", detail: fault });
   }
 
@@ -238,9 +240,7 @@ export class Link {
     if (this.isEnded) return;
     const other: Side = this.side === "dialler" ? "listener" : "dialler";
     this.#outbox = new Outbox(session?.[this.side]);
-    this.#reader = new MessageReader(session?.[other], (bytes) =>
-      this.#events.message(this, bytes),
-    );
+    this.#reader = new MessageReader(session?.[other]);
     this.#state = "open";
     this.peer = peer;
     this.openedMs = nowMs;
@@ -264,8 +264,4 @@ export class Link {
     this.#greeting = joined;
     this.flush();
   }
-
-  readonly #write = (bytes: Uint8Array, at: number, length: number): number =>
-    // All three arguments are needed: without a length, Bun refuses every offset but 0.
-    this.#socket?.write(bytes, at, length) ?? 0;
 }

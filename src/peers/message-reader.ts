@@ -34,7 +34,6 @@ export class MessageReader {
   /** Number of messages delivered so far. */
   messages = 0;
   readonly #key: FrameKey | undefined;
-  readonly #onMessage: (bytes: Uint8Array) => void;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   readonly #view = viewOf(this.#header);
   /** The part of the header that the checksum covers. */
@@ -51,18 +50,17 @@ export class MessageReader {
   /** Where the current frame's payload is copied to: a part of the memory of its message. */
   #payload: Uint8Array = NOTHING;
 
-  /**
-   * @param key Checks the tags; undefined where TLS protects the connection.
-   * @param onMessage Called with every complete message. The receiver may keep the bytes.
-   */
-  constructor(key: FrameKey | undefined, onMessage: (bytes: Uint8Array) => void) {
+  /** @param key Checks the HMAC tags of frames; undefined where TLS protects the connection. */
+  constructor(key: FrameKey | undefined) {
     this.#key = key;
-    this.#onMessage = onMessage;
     this.#tag = new Uint8Array(key === undefined ? 0 : TAG_BYTES);
   }
 
-  /** Handles the next bytes. Must not be called again after it has returned a fault. */
-  receive(chunk: Uint8Array): FrameFault | undefined {
+  /**
+   * Parses the next bytes of the connection, and appends the messages that they complete to `complete`. The caller may keep these
+   * messages. Must not be called again after it has returned a fault.
+   */
+  receive(chunk: Uint8Array, complete: Uint8Array[]): FrameFault | undefined {
     let at = 0;
     for (;;) {
       if (this.#headerFilled < FRAME_HEADER_BYTES) {
@@ -85,7 +83,7 @@ export class MessageReader {
         at += taken;
         if (this.#tagFilled < this.#tag.length) return undefined;
       }
-      const fault = this.#finish();
+      const fault = this.#finish(complete);
       if (fault !== undefined) return fault;
     }
   }
@@ -132,7 +130,7 @@ export class MessageReader {
   }
 
   /** The frame is complete: verifies it, and delivers its message when that is complete, too. */
-  #finish(): FrameFault | undefined {
+  #finish(complete: Uint8Array[]): FrameFault | undefined {
     const crc = crc32(this.#payload, crc32(this.#covered));
     if (crc !== this.#view.getUint32(4, true)) return "bad_checksum";
     if (this.#key?.isTag(this.#tag, this.#header, this.#payload) === false) return "bad_tag";
@@ -151,7 +149,7 @@ export class MessageReader {
     assembly.bytes = undefined;
     assembly.nextMessage = (assembly.nextMessage + 1) >>> 0;
     this.messages += 1;
-    this.#onMessage(bytes);
+    complete.push(bytes);
     return undefined;
   }
 

@@ -138,8 +138,11 @@ class FrameQueue {
   }
 }
 
-/** Passes `bytes[at, at + length)` to the kernel. Returns how many bytes it has accepted. */
-export type WriteToKernel = (bytes: Uint8Array, at: number, length: number) => number;
+/** The part of a socket that the outbox writes to. */
+export interface WritableSocket {
+  /** Passes `bytes[at, at + length)` to the kernel. Returns how many bytes it has accepted. */
+  write(bytes: Uint8Array, at: number, length: number): number;
+}
 
 /** All unsent data of one connection. */
 export class Outbox {
@@ -192,12 +195,12 @@ export class Outbox {
   }
 
   /** Passes frames to the kernel. False: some are left, and the socket reports when the kernel accepts more. */
-  flush(write: WriteToKernel): boolean {
+  flush(socket: WritableSocket): boolean {
     for (;;) {
       const run = this.#run ?? this.#nextRun();
       if (run === undefined) return true;
       this.#run = run;
-      const taken = write(run.chunk.bytes, run.at, run.end - run.at);
+      const taken = socket.write(run.chunk.bytes, run.at, run.end - run.at);
       if (taken <= 0) return false;
       run.at += taken;
       run.queue.unsent -= taken;

@@ -27,8 +27,6 @@ export interface SocketsOptions {
 /** The callbacks through which the sockets report to the transport. */
 export interface SocketsOwner {
   readonly events: LinkEvents;
-  /** Runs the handler of a socket event. */
-  readonly run: (act: () => void) => void;
   /** This node's identity for the handshake; undefined while it accepts no handshake. */
   readonly me: () => PeerHello | undefined;
   readonly isPeer: (nodeId: string) => boolean;
@@ -88,7 +86,7 @@ export class Sockets {
   dial(address: PeerAddress, attempt: number): Link {
     const link = new Link("dialler", address.nodeId, this.#owner.events, performance.now());
     this.#connect(link, address, attempt).catch((error: unknown) => {
-      this.#owner.run(() => link.closed(codeOf(error)));
+      link.closed(codeOf(error));
     });
     return link;
   }
@@ -166,7 +164,7 @@ export class Sockets {
             this.#greetPeer(link, namesIn(socket.getPeerCertificate()));
           } else refuseCertificate(link, code);
         },
-        connectError: (_socket, error) => this.#owner.run(() => link.closed(codeOf(error))),
+        connectError: (_socket, error) => link.closed(codeOf(error)),
       },
     });
   }
@@ -196,15 +194,10 @@ export class Sockets {
   /** Socket handlers for both directions. */
   readonly #handlers = {
     data: (socket: Socket<Link>, chunk: Uint8Array): void =>
-      this.#owner.run(() => {
-        socket.data.receive(chunk, performance.now());
-        this.#owner.events.received(socket.data);
-      }),
-    drain: (socket: Socket<Link>): void => this.#owner.run(() => socket.data.drained()),
-    close: (socket: Socket<Link>, error: unknown): void =>
-      this.#owner.run(() => socket.data.closed(codeOf(error))),
-    error: (socket: Socket<Link>, error: unknown): void =>
-      this.#owner.run(() => socket.data.closed(codeOf(error))),
+      socket.data.receive(chunk, performance.now()),
+    drain: (socket: Socket<Link>): void => socket.data.drained(),
+    close: (socket: Socket<Link>, error: unknown): void => socket.data.closed(codeOf(error)),
+    error: (socket: Socket<Link>, error: unknown): void => socket.data.closed(codeOf(error)),
   };
 }
 

@@ -65,8 +65,6 @@ export class ClusterTransport implements Transport {
   #lastIndex: () => number = () => 0;
   #inbox: Delivery[] = [];
   #inboxBytes = 0;
-  /** Nesting depth of calls into the transport. `onWake` must not be called while the depth is above 0. */
-  #depth = 0;
   #isWakeOwed = false;
   #isFlushOwed = false;
   #isClosed = false;
@@ -85,7 +83,6 @@ export class ClusterTransport implements Transport {
     >;
     this.#sockets = new Sockets(options, {
       events: this.#events,
-      run: (act) => this.#event(act),
       me: () => this.#hello && { ...this.#hello, lastIndex: this.#lastIndex() },
       isPeer: (nodeId) => this.#peers.has(nodeId),
       stranger: (link, address) => this.#accept(link, address),
@@ -106,23 +103,21 @@ export class ClusterTransport implements Transport {
 
   introduce(hello: PeerHello, lastIndex = (): number => 0): void {
     this.#lastIndex = lastIndex;
-    this.#inside(() => {
-      const before = this.#hello;
-      const isSame =
-        before?.nodeId === hello.nodeId &&
-        before.clusterId === hello.clusterId &&
-        before.incarnation === hello.incarnation &&
-        before.httpUrl === hello.httpUrl &&
-        before.featureLevel === hello.featureLevel;
-      if (isSame) return;
-      this.#hello = { ...hello };
-      for (const stranger of this.#strangers) stranger.end({ reason: "let_go" });
-      for (const peer of this.#peers.values()) {
-        peer.letGo();
-        dialSoon(peer);
-      }
-      this.#tick();
-    });
+    const before = this.#hello;
+    const isSame =
+      before?.nodeId === hello.nodeId &&
+      before.clusterId === hello.clusterId &&
+      before.incarnation === hello.incarnation &&
+      before.httpUrl === hello.httpUrl &&
+      before.featureLevel === hello.featureLevel;
+    if (isSame) return;
+    this.#hello = { ...hello };
+    for (const stranger of this.#strangers) stranger.end({ reason: "let_go" });
+    for (const peer of this.#peers.values()) {
+      peer.letGo();
+      dialSoon(peer);
+    }
+    this.#tick();
   }
 
   /**
@@ -131,44 +126,40 @@ export class ClusterTransport implements Transport {
    */
   renewTls(tls: TlsMaterial): void {
     if (this.#isClosed) return;
-    this.#inside(() => {
-      this.#sockets.renewTls(tls);
-      for (const peer of this.#peers.values()) {
-        peer.successor?.end({ reason: "let_go" });
-        if (peer.outgoing?.isOpen === true) peer.renewAtMs = 0;
-        else {
-          peer.outgoing?.end({ reason: "let_go" });
-          dialSoon(peer);
-        }
+    this.#sockets.renewTls(tls);
+    for (const peer of this.#peers.values()) {
+      peer.successor?.end({ reason: "let_go" });
+      if (peer.outgoing?.isOpen === true) peer.renewAtMs = 0;
+      else {
+        peer.outgoing?.end({ reason: "let_go" });
+        dialSoon(peer);
       }
-      this.#tick();
-    });
+    }
+    this.#tick();
   }
 
   setPeers(peers: readonly PeerAddress[]): void {
-    this.#inside(() => {
-      const wanted = new Map(peers.map((address) => [address.nodeId, address]));
-      for (const [nodeId, peer] of this.#peers) {
-        if (wanted.has(nodeId)) continue;
-        peer.letGo();
-        this.#peers.delete(nodeId);
+    const wanted = new Map(peers.map((address) => [address.nodeId, address]));
+    for (const [nodeId, peer] of this.#peers) {
+      if (wanted.has(nodeId)) continue;
+      peer.letGo();
+      this.#peers.delete(nodeId);
+    }
+    for (const [nodeId, address] of wanted) {
+      const peer = this.#known.get(nodeId) ?? new Peer(address);
+      if (!this.#peers.has(nodeId)) {
+        peer.address = address;
+        dialSoon(peer);
+        this.#known.set(nodeId, peer);
+        this.#peers.set(nodeId, peer);
+      } else if (peer.address.host !== address.host || peer.address.port !== address.port) {
+        peer.address = address;
+        peer.successor?.end({ reason: "let_go" });
+        peer.outgoing?.end({ reason: "let_go" });
+        dialSoon(peer);
       }
-      for (const [nodeId, address] of wanted) {
-        const peer = this.#known.get(nodeId) ?? new Peer(address);
-        if (!this.#peers.has(nodeId)) {
-          peer.address = address;
-          dialSoon(peer);
-          this.#known.set(nodeId, peer);
-          this.#peers.set(nodeId, peer);
-        } else if (peer.address.host !== address.host || peer.address.port !== address.port) {
-          peer.address = address;
-          peer.successor?.end({ reason: "let_go" });
-          peer.outgoing?.end({ reason: "let_go" });
-          dialSoon(peer);
-        }
-      }
-      this.#tick();
-    });
+    }
+    this.#tick();
   }
 
   link(nodeId: string): PeerLink {
@@ -187,10 +178,7 @@ export class ClusterTransport implements Transport {
     const peer = this.#peers.get(to);
     const link = peer?.outgoing;
     if (peer === undefined || link === undefined) return false;
-    this.#depth += 1;
-    const isTaken = link.send(priority, parts);
-    this.#depth -= 1;
-    if (!isTaken) return false;
+    if (!link.send(priority, parts)) return false;
     peer.messagesSent += 1;
     if (!this.#isFlushOwed) {
       // All messages of one turn to a peer are passed to the kernel together, at the end of the turn.
@@ -212,16 +200,14 @@ export class ClusterTransport implements Transport {
   }
 
   close(): Promise<void> {
-    this.#inside(() => {
-      this.#isClosed = true;
-      this.#hello = undefined;
-      clearTimeout(this.#timer);
-      for (const stranger of this.#strangers) stranger.end({ reason: "let_go" });
-      for (const peer of this.#peers.values()) peer.letGo();
-      this.#peers.clear();
-      this.#inbox = [];
-      this.#sockets.stop();
-    });
+    this.#isClosed = true;
+    this.#hello = undefined;
+    clearTimeout(this.#timer);
+    for (const stranger of this.#strangers) stranger.end({ reason: "let_go" });
+    for (const peer of this.#peers.values()) peer.letGo();
+    this.#peers.clear();
+    this.#inbox = [];
+    this.#sockets.stop();
     return Promise.resolve();
   }
 
@@ -234,13 +220,15 @@ export class ClusterTransport implements Transport {
 
   readonly #events: LinkEvents = {
     opened: (link) => (link.side === "dialler" ? this.#openedTo(link) : this.#openedFrom(link)),
-    message: (link, bytes) => {
+    received: (link, messages) => {
       if (link.peer === undefined || link.side === "dialler") return;
-      this.#inbox.push({ kind: "message", from: link.peer, bytes });
-      this.#inboxBytes += bytes.length;
-    },
-    received: (link) => {
+      for (const bytes of messages) {
+        this.#inbox.push({ kind: "message", from: link.peer, bytes });
+        this.#inboxBytes += bytes.length;
+      }
       if (this.#inboxBytes > INBOX_BYTES_MAX) link.pause();
+      // Wake the replica when the socket's handler has returned, and before the event loop handles another socket.
+      queueMicrotask(this.onWake);
     },
     ended: (link, end) => {
       this.#strangers.delete(link);
@@ -276,7 +264,7 @@ export class ClusterTransport implements Transport {
     peer.incoming?.end({ reason: "replaced" });
     peer.incoming = link;
     peer.hello = hello;
-    this.#inbox.push({ kind: "connected", from: hello });
+    this.#announce("connected", hello);
     this.#logger.info("connected_from", { peer: hello.nodeId, url: hello.httpUrl });
     // The peer has connected to us, so it is up: dial it now instead of waiting for the backoff or a stuck attempt.
     const { outgoing } = peer;
@@ -304,7 +292,7 @@ export class ClusterTransport implements Transport {
   #endedFrom(peer: Peer, link: Link): void {
     peer.settle(link);
     peer.incoming = undefined;
-    if (link.peer !== undefined) this.#inbox.push({ kind: "disconnected", from: link.peer });
+    if (link.peer !== undefined) this.#announce("disconnected", link.peer);
   }
 
   #report(link: Link, end: LinkEnd): void {
@@ -331,30 +319,12 @@ export class ClusterTransport implements Transport {
     }
   }
 
-  // -- Waking the replica, and the timer for reconnects, timeouts and keep-alives
-
-  /** Runs the handler of a socket or timer event. Wakes the owner once, when everything that has arrived is parsed. */
-  #event(act: () => void): void {
-    const before = this.#inbox.length;
-    act();
-    if (this.#inbox.length > before) this.#wake();
-  }
-
-  /** Runs a method, during which `onWake` must not be called. If it caused deliveries, the owner is woken afterwards. */
-  #inside(act: () => void): void {
-    const before = this.#inbox.length;
-    this.#depth += 1;
-    act();
-    this.#depth -= 1;
-    if (this.#inbox.length > before) this.#wake(true);
-  }
-
-  #wake(isLater = this.#depth > 0): void {
-    if (!isLater) {
-      // Wake the replica when the socket's handler has returned, and before the event loop handles another socket.
-      if (!this.#isClosed) queueMicrotask(this.onWake);
-      return;
-    }
+  /**
+   * Reports an opened or closed connection to the replica, in the next iteration of the event loop. A microtask would be too
+   * early after a failed flush: other microtasks may still use read buffers that a turn of the replica reuses.
+   */
+  #announce(kind: "connected" | "disconnected", from: PeerHello): void {
+    this.#inbox.push({ kind, from });
     if (this.#isWakeOwed) return;
     this.#isWakeOwed = true;
     setImmediate(() => {
@@ -365,10 +335,7 @@ export class ClusterTransport implements Transport {
 
   readonly #flush = (): void => {
     this.#isFlushOwed = false;
-    // A failed flush must not start a turn from this microtask: other microtasks may still use the buffers of reads.
-    this.#inside(() => {
-      for (const peer of this.#peers.values()) peer.outgoing?.flush();
-    });
+    for (const peer of this.#peers.values()) peer.outgoing?.flush();
   };
 
   /** Handles the reconnects, timeouts and keep-alives that are due, and sets the timer for the next one. */
@@ -433,7 +400,7 @@ export class ClusterTransport implements Transport {
     const waitMs = Math.max(1, Math.ceil(atMs - performance.now()));
     this.#timer = setTimeout(() => {
       this.#timerMs = Number.POSITIVE_INFINITY;
-      this.#event(() => this.#tick());
+      this.#tick();
     }, waitMs);
   }
 }

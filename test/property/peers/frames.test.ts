@@ -58,22 +58,22 @@ test("messages arrive once, unchanged and in order per priority", () => {
           const parts = [message.subarray(0, middle), message.subarray(middle)];
           if (outbox.push(priority, parts)) sent[priority].push(message);
           room = more;
-          outbox.flush(write);
+          outbox.flush({ write });
         }
         room = Number.POSITIVE_INFINITY;
-        expect(outbox.flush(write)).toBe(true);
+        expect(outbox.flush({ write })).toBe(true);
         expect(outbox.unsentBytes).toBe(0);
         const bytes = new Uint8Array(Buffer.concat(wire));
         expect(outbox.bytesSent).toBe(bytes.length);
 
         const received: Uint8Array[] = [];
-        const reader = new MessageReader(keyOf(hasKey), (message) => received.push(message));
+        const reader = new MessageReader(keyOf(hasKey));
         let at = 0;
         for (let i = 0; at < bytes.length; i++) {
           const size = chunks.length === 0 ? 65_536 : chunks[i % chunks.length]!;
           // Use small chunks only for the first bytes, because a million of them take too long.
           const end = Math.min(bytes.length, at + (i < 200 ? size : 500_000));
-          expect(reader.receive(bytes.subarray(at, end))).toBeUndefined();
+          expect(reader.receive(bytes.subarray(at, end), received)).toBeUndefined();
           at = end;
         }
 
@@ -101,19 +101,19 @@ test("a changed bit is an error, and no later message is delivered", () => {
       const outbox = new Outbox(keyOf(hasKey));
       for (let i = 0; i < 5; i++) outbox.push(i % 2 === 0 ? "urgent" : "bulk", [messageOf(i, 60)]);
       const wire: Uint8Array[] = [];
-      outbox.flush((bytes, at, length) => wire.push(bytes.slice(at, at + length)) && length);
+      outbox.flush({
+        write: (bytes, at, length) => wire.push(bytes.slice(at, at + length)) && length,
+      });
       const bytes = new Uint8Array(Buffer.concat(wire));
       const at = place % bytes.length;
       bytes[at]! ^= 1 << bit;
 
-      let delivered = 0;
-      const reader = new MessageReader(keyOf(hasKey), () => {
-        delivered += 1;
-      });
-      const fault = reader.receive(bytes);
+      const delivered: Uint8Array[] = [];
+      const reader = new MessageReader(keyOf(hasKey));
+      const fault = reader.receive(bytes, delivered);
 
       const frame = Math.floor(at / (bytes.length / 5));
-      expect(delivered).toBe(frame);
+      expect(delivered).toHaveLength(frame);
       // If the damage increases a frame's length field, the receiver waits for more bytes until the connection times out.
       const isLength = at % (bytes.length / 5) < 4;
       if (!isLength) expect(fault).toMatch(/^bad_/);
@@ -125,12 +125,10 @@ test("a changed bit is an error, and no later message is delivered", () => {
 test("any bytes cause an error or nothing, and use no more memory than a message", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: FRAME_HEADER_BYTES, maxLength: 300 }), (bytes) => {
-      let delivered = 0;
-      const reader = new MessageReader(keyOf(true), () => {
-        delivered += 1;
-      });
-      reader.receive(bytes);
-      expect(delivered).toBe(0);
+      const delivered: Uint8Array[] = [];
+      const reader = new MessageReader(keyOf(true));
+      reader.receive(bytes, delivered);
+      expect(delivered).toHaveLength(0);
     }),
   );
 });

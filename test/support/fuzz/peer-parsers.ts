@@ -150,7 +150,7 @@ function frames(): Uint8Array {
   const outbox = new Outbox(key());
   for (const [i, message] of SENT.entries()) outbox.push(i === 1 ? "bulk" : "urgent", [message]);
   const wire: Uint8Array[] = [];
-  outbox.flush((bytes, at, length) => wire.push(bytes.slice(at, at + length)) && length);
+  outbox.flush({ write: (bytes, at, length) => wire.push(bytes.slice(at, at + length)) && length });
   return new Uint8Array(Buffer.concat(wire));
 }
 
@@ -194,15 +194,13 @@ export const WIRE_TARGETS: readonly ParserTarget[] = [
     weight: 2,
     seeds: [frames()],
     run: (bytes) => {
-      let taken = 0;
-      const reader = new MessageReader(key(), (message) => {
-        const isTrue = SENT.some((sent) => Buffer.compare(sent, message) === 0);
-        if (!isTrue) throw new Error("A message that was never sent came through");
-        taken += 1;
-      });
-      const fault = reader.receive(bytes);
-      if (taken > SENT.length) throw new Error("A message came through twice");
-      return fault === undefined && taken === SENT.length;
+      const messages: Uint8Array[] = [];
+      const fault = new MessageReader(key()).receive(bytes, messages);
+      for (const message of messages)
+        if (!SENT.some((sent) => Buffer.compare(sent, message) === 0))
+          throw new Error("A message that was never sent came through");
+      if (messages.length > SENT.length) throw new Error("A message came through twice");
+      return fault === undefined && messages.length === SENT.length;
     },
   },
   {

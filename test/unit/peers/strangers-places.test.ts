@@ -10,7 +10,6 @@ function crowd() {
   const strangers = new Strangers((address) => address === PEER);
   const events: LinkEvents = {
     opened: () => undefined,
-    message: () => undefined,
     received: () => undefined,
     ended: (link) => strangers.delete(link),
   };

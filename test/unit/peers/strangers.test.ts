@@ -22,9 +22,8 @@ function framesOf(messages: readonly string[], secret: string): Uint8Array {
   const outbox = new Outbox(session.dialler);
   const written: Uint8Array[] = [];
   for (const message of messages) outbox.push("urgent", [text(message)]);
-  outbox.flush((bytes, at, length) => {
-    written.push(bytes.slice(at, at + length));
-    return length;
+  outbox.flush({
+    write: (bytes, at, length) => written.push(bytes.slice(at, at + length)) && length,
   });
   return new Uint8Array(Buffer.concat(written));
 }

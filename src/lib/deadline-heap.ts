@@ -58,7 +58,7 @@ export class DeadlineHeap {
     this.#addresses[place] = address;
   }
 
-  /** The item address of the deadline at a heap position below `size`. */
+  /** The address of the item, such as an expiring key, whose deadline is at this heap position (0 to `size - 1`). */
   addressAt(place: number): number {
     return this.#addresses[place] as number;
   }

@@ -214,6 +214,7 @@ const plain = ({
   httpUrl,
   featureLevel,
   lastIndex,
+  isRenewal,
   version,
 }: Hello): PeerHello => ({
   nodeId,
@@ -222,5 +223,6 @@ const plain = ({
   httpUrl,
   featureLevel,
   lastIndex,
+  isRenewal,
   version,
 });

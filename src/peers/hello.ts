@@ -66,6 +66,7 @@ export function encodeWord(word: Word): Uint8Array {
         String(hello.featureLevel),
         String(hello.lastIndex ?? ""),
         hello.version ?? "",
+        hello.isRenewal === true ? "1" : "",
       ])
         putText(body, text);
       break;
@@ -149,11 +150,11 @@ function decodeHello(body: Uint8Array): Word | undefined {
   if (body.length < textsAt) return undefined;
   const view = viewOf(body);
   const versions = { minimum: view.getUint16(1, true), maximum: view.getUint16(3, true) };
-  // The hello of Ayder 0.1.0 has only five string fields instead of eight.
-  const texts = textsOf(body, textsAt, 8) ?? textsOf(body, textsAt, 5);
+  // The hello of Ayder 0.1.0 has five string fields. Later versions have eight or nine.
+  const texts = textsOf(body, textsAt, 9) ?? textsOf(body, textsAt, 8) ?? textsOf(body, textsAt, 5);
   if (texts === undefined) return undefined;
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;
-  const [level = "0", lastIndex = "", version = ""] = texts.slice(5);
+  const [level = "0", lastIndex = "", version = "", renewal] = texts.slice(5);
   const isWellFormed =
     NODE_ID.test(nodeId) &&
     NODE_ID.test(to) &&
@@ -176,6 +177,7 @@ function decodeHello(body: Uint8Array): Word | undefined {
       featureLevel: Number(level),
       lastIndex: lastIndex === "" ? undefined : Number(lastIndex),
       version: version === "" ? undefined : version,
+      ...(renewal === "1" && { isRenewal: true }),
       versions,
       nonce,
     },

@@ -1,5 +1,5 @@
 // Opens and accepts connections, with TLS and without. Identifies the other side as far as TLS allows, and starts the
-// handshake. The owner of a connection is told what becomes of it.
+// handshake. The transport is notified when a connection opens, receives messages or closes.
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
@@ -30,6 +30,8 @@ export interface SocketsOwner {
   /** This node's identity for the handshake; undefined while it accepts no handshake. */
   readonly me: () => PeerHello | undefined;
   readonly isPeer: (nodeId: string) => boolean;
+  /** Whether this node has an open connection on which it sends to the peer. */
+  readonly isConnected: (nodeId: string) => boolean;
   /** Called for a new connection from this address, whose sender is not identified yet. */
   readonly stranger: (link: Link, address: string) => void;
 }
@@ -177,7 +179,8 @@ export class Sockets {
       refuseCertificate(link, `names ${names.join(" ")}`);
       return;
     }
-    const input = this.#handshakeInput(me, names, (nodeId) => nodeId === target);
+    const hello = { ...me, isRenewal: this.#owner.isConnected(target) };
+    const input = this.#handshakeInput(hello, names, (nodeId) => nodeId === target);
     const handshake = new DiallerHandshake(input, target);
     link.greet(handshake, handshake.start());
   }

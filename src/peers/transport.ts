@@ -85,6 +85,7 @@ export class ClusterTransport implements Transport {
       events: this.#events,
       me: () => this.#hello && { ...this.#hello, lastIndex: this.#lastIndex() },
       isPeer: (nodeId) => this.#peers.has(nodeId),
+      isConnected: (nodeId) => this.link(nodeId).isConnected,
       stranger: (link, address) => this.#accept(link, address),
     });
     this.#nextAliveMs = performance.now() + this.#times.aliveMs;

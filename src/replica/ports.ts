@@ -26,6 +26,11 @@ export interface PeerHello {
   readonly featureLevel: number;
   /** The node's last durable log index when it connected; undefined for version 0.1.0, which does not send it. */
   readonly lastIndex?: number | undefined;
+  /**
+   * Whether this connection replaces one that is still open, to use a new certificate. `lastIndex` may then be out of date: the
+   * old connection carries acknowledgements during the handshake.
+   */
+  readonly isRenewal?: boolean | undefined;
   /** Version of the node's program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
   readonly version?: string | undefined;
 }

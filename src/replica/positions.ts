@@ -18,7 +18,7 @@ export class PeerPositions {
   readonly #wentBack = new Map<string, number>();
 
   /** @param saved The durable log index of each member, as `save` returned it for the same membership. */
-  constructor({ members }: Membership, saved: readonly number[]) {
+  constructor({ members }: Pick<Membership, "members">, saved: readonly number[]) {
     for (const [i, { nodeId, incarnation }] of members.entries())
       this.#positions.set(nodeId, { incarnation, index: saved[i] ?? 0 });
   }
@@ -41,7 +41,9 @@ export class PeerPositions {
   /**
    * A member has connected. If its log now ends before the index that it had reached, returns that index; otherwise undefined.
    */
-  met({ nodeId, incarnation, lastIndex }: PeerHello): number | undefined {
+  met({ nodeId, incarnation, lastIndex, isRenewal }: PeerHello): number | undefined {
+    // A member that renews an open connection has not restarted: its log was checked when that connection began.
+    if (isRenewal === true) return undefined;
     const known = this.#positions.get(nodeId);
     if (lastIndex === undefined || known?.incarnation !== incarnation) return undefined;
     if (lastIndex >= known.index) return undefined;

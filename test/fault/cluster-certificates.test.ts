@@ -160,6 +160,8 @@ test.concurrent("renewing certificates and their authority under load delays no 
   }));
   console.log(JSON.stringify(figures));
   expect(await load.check(true)).toEqual([]);
+  const lines = cluster.nodes.flatMap((node) => node.lines);
+  expect(lines.filter(({ event }) => event === "peer_went_back")).toEqual([]);
   for (const { writes, longestMs } of figures) {
     expect(writes).toBeGreaterThan(10);
     expect(longestMs).toBeLessThan(ELECTION_MS_MAX);

@@ -5,6 +5,8 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readTlsMaterial } from "../../../src/peers/tls.ts";
+import { PeerPositions } from "../../../src/replica/positions.ts";
+import { helloOf } from "../../suites/transport.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import {
   introducePair,
@@ -73,4 +75,33 @@ test("a certificate that the peer refuses does not end the current connection, a
   const before = connectsOf(one);
   other.transport.renewTls({ ...readTlsMaterial(former.pathsOf("other")), ca: both });
   await untilTrue("it is used by itself", () => connectsOf(one) > before);
+});
+
+test("a log that grows during a renewal is not mistaken for an old copy, but a restart with a shorter log is detected", async () => {
+  await using one = node("one");
+  await using other = node("other");
+  await introducePair(one, other);
+  /** Replays what `other` has received: for each connection, whether it shows an old copy. Each message is a log index. */
+  const verdicts = (): boolean[] => {
+    const positions = new PeerPositions({ members: [] }, []);
+    return other.listener.deliveries.flatMap((delivery) => {
+      if (delivery.kind === "message") positions.reached(delivery.from, delivery.bytes[0] ?? 0);
+      return delivery.kind === "connected" ? [positions.met(delivery.from) !== undefined] : [];
+    });
+  };
+  // The handshake states index 5. Before it is complete, the old connection reports index 6.
+  one.transport.introduce(helloOf("one"), () => {
+    one.transport.send("other", "urgent", [Uint8Array.of(6)]);
+    return 5;
+  });
+  one.transport.renewTls(readTlsMaterial(former.pathsOf("one")));
+  await untilTrue("the connection is renewed", () => verdicts().length === 2);
+  expect(other.listener.messages).toHaveLength(1);
+  expect(verdicts()).toEqual([false, false]);
+
+  await one.transport.close();
+  await using restarted = node("one");
+  await introducePair(restarted, other);
+  await untilTrue("the restarted node has connected", () => verdicts().length === 3);
+  expect(verdicts()).toEqual([false, false, true]);
 });

@@ -190,10 +190,12 @@ for writer in 1 2 3 4; do
     slot=many.$writer i=0
     while [ $i -lt 25 ]; do
       post "/broker/topics/$run.many/produce?partition=0" "$writer-$i"; cat "$work/$slot" >>"$work/many.replies.$writer"; i=$((i + 1))
+      [ "$status" = 200 ] || echo "$status $body $(cat "$work/$slot.error")" >>"$work/many.failed"
     done
   ) & sent="$sent $!"
 done
 wait $sent
+same 'four writers: every write is acknowledged' '' "$(cat "$work/many.failed" 2>/dev/null)"
 read_all many "$work/read"
 same 'four writers: each record once' 100 "$(sort -u "$work/read" | wc -l | tr -d ' ')"
 same 'four writers: no gap' "$(numbers 0 100)" "$(cat "$work/read.offsets")"

@@ -78,7 +78,8 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test(
     "is green on a follower of a cluster whose leader is killed in the middle of writes",
     async () => {
-      await using cluster = await startCluster();
+      // Before the kill, the script does not retry failed writes. A busy machine must not cause an election in that phase.
+      await using cluster = await startCluster({ env: { RF_HA_ELECTION_TIMEOUT_MS: "3000" } });
       const [follower] = await cluster.followers();
       if (follower === undefined) throw new Error("Nobody follows");
       await using killer = Bun.serve({
@@ -96,6 +97,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
         RESTART: `curl -sS ${killer.url.href}`,
       });
 
+      if (failed !== "") console.error(cluster.report());
       expect(failed).toBe("");
       expect(lines.at(-1)).toBe(GREEN);
       expect(code).toBe(0);

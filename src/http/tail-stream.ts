@@ -214,7 +214,7 @@ export class TailSource implements StreamSource {
     part: number,
   ): number | undefined {
     const before = this.#offsets[part] as number;
-    // Round robin: the next chunk starts with the following partition.
+    // Partitions are read round robin: the next batch of records starts with the following partition.
     this.#turn = (part + 1) % this.#offsets.length;
     // Records were deleted before the client read them: the next check ends the stream instead of skipping them silently.
     if (before < batch.startOffset) return undefined;

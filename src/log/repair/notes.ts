@@ -37,7 +37,7 @@ export class RepairNotes {
   lostBytes = 0;
   /** The highest index that any file states to be durable. */
   syncedIndex = 0;
-  /** The file of state changes (delta) that gets replacements for lost commands, such as a topic's creation. */
+  /** The file of state changes into which a repair writes replacements for lost commands, such as a topic's creation. */
   mending: DeltaBuilder | undefined;
   readonly #lost: LostRecords[] = [];
   /**

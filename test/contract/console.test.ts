@@ -209,7 +209,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       await store.getByLabel("Key", { exact: true }).fill("a/1");
       await store.getByLabel("Value").fill("waiting");
       await store.getByRole("button").click();
-      await page.getByText("Stored as version").waitFor();
+      await page.getByText("Stored as version 1").waitFor();
     });
   });
 

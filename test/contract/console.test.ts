@@ -145,6 +145,28 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
     });
   });
 
+  test("a button keeps the keyboard focus when rows appear and disappear above it", async () => {
+    for (const key of ["b", "c"]) await post(`/kv/rows/${key}`, `value of ${key}`);
+    await open({}, async (page) => {
+      const row = (key: string) => page.getByRole("row", { name: `value of ${key}` });
+      const focusedRow = () => page.evaluate("document.activeElement.closest('tr')?.textContent");
+      await enter(page);
+      await page.getByRole("link", { name: "Keys" }).click();
+      await page.getByLabel("Namespace").first().fill("rows");
+      await page.keyboard.press("Enter");
+      await row("c").getByRole("button").focus();
+
+      await post("/kv/rows/a", "value of a");
+      await row("a").waitFor();
+      expect(await focusedRow()).toContain("value of c");
+
+      await post("/broker/txn", '{"kv":[{"op":"delete","key":"rows/b"}]}');
+      await row("b").waitFor({ state: "detached" });
+      expect(await focusedRow()).toContain("value of c");
+      expect(await page.locator("td:first-child").allTextContents()).toEqual(["a", "c"]);
+    });
+  });
+
   test("a form that waits for a reply hides its last result, keeps the focus, and is not sent twice", async () => {
     await post("/broker/topics", '{"name":"slow","partitions":1}');
     await open({}, async (page) => {

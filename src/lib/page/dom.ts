@@ -59,12 +59,23 @@ export function say(form: HTMLFormElement, text: string, isBad = false): void {
  * Makes `children` the content of `place`, and keeps the existing nodes that are unchanged. The keyboard focus, selected text and
  * scroll positions survive. A kept element keeps its old listeners, so elements that act differently must differ in an attribute.
  */
-export function update(place: Node, ...children: readonly Node[]): void {
+export function update(place: Element, ...children: readonly Node[]): void {
+  const focused = document.activeElement;
+  patch(place, children);
+  if (focused === null || focused.isConnected) return;
+  // An element that has moved to another position was replaced by an equal one, which gets the keyboard focus.
+  Array.from(place.querySelectorAll<HTMLElement>(focused.localName))
+    .find((element) => element.isEqualNode(focused))
+    ?.focus({ preventScroll: true });
+}
+
+/** Compares the children of `place` with `children` by position, and replaces those that differ. */
+function patch(place: Node, children: readonly Node[]): void {
   const before = Array.from(place.childNodes);
   for (const [i, child] of children.entries()) {
     const old = before[i];
     if (old === undefined) place.appendChild(child);
-    else if (old.cloneNode().isEqualNode(child.cloneNode())) update(old, ...child.childNodes);
+    else if (old.cloneNode().isEqualNode(child.cloneNode())) patch(old, [...child.childNodes]);
     else old.replaceWith(child);
   }
   for (const old of before.slice(children.length)) old.remove();

@@ -30,6 +30,7 @@ export async function startMeasured(options: {
   stack.defer(() => rmSync(directory, { recursive: true, force: true }));
   const cluster = stack.use(
     await startCluster({
+      hasFastElections: true,
       nodes,
       isTls,
       env: { RF_LOG_LEVEL: "warn", ...env },

@@ -105,7 +105,12 @@ async function renew(cluster: Cluster, steps: CertificateSteps, commands: string
 }
 
 const start = (steps: CertificateSteps): Promise<Cluster> =>
-  startCluster({ isHttps: true, isTls: false, envOf: (node) => steps.envOf(`node${node + 1}`) });
+  startCluster({
+    hasFastElections: true,
+    isHttps: true,
+    isTls: false,
+    envOf: (node) => steps.envOf(`node${node + 1}`),
+  });
 
 test.concurrent("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
   const path = mkdtempSync(`${directory.path}/`);

@@ -16,6 +16,10 @@ setDefaultTimeout(300_000);
 const TOPIC = "concerns";
 /** Timeout of writes that cannot succeed in time. */
 const SHORT_MS = 400;
+/** Timeout of writes that the running nodes must sync in time, even on a busy machine. */
+const SYNC_MS = 2000;
+/** Settings with which a leader that has lost its majority does not step down before a write times out. */
+const LASTING_LEADER = { RF_HA_ELECTION_TIMEOUT_MS: String(3 * SYNC_MS) };
 /** With `ack=leader`, a majority may or may not have synced the write already. */
 const QUICK = expect.stringMatching(/^200 (true|false)$/);
 
@@ -35,7 +39,7 @@ async function withEach(leader: ClusterNode, timeoutMs: number, of: string): Pro
 }
 
 test("ack selects whether all nodes, a majority or the leader must sync a write, and replies never report more than that", async () => {
-  await using cluster = await startCluster();
+  await using cluster = await startCluster({ env: LASTING_LEADER });
   await makeTopic(cluster, TOPIC);
   const leader = await cluster.leader();
   const [first, second] = await cluster.followers();
@@ -43,11 +47,11 @@ test("ack selects whether all nodes, a majority or the leader must sync a write,
   expect(await withEach(leader, 5000, "three")).toEqual([QUICK, "200 true", "200 true"]);
 
   first?.pause();
-  expect(await withEach(leader, SHORT_MS, "two")).toEqual([QUICK, "200 true", "200 false"]);
+  expect(await withEach(leader, SYNC_MS, "two")).toEqual([QUICK, "200 true", "200 false"]);
 
   second?.pause();
   const unknown = "504 timeout unknown";
-  expect(await withEach(leader, SHORT_MS, "one")).toEqual(["200 false", unknown, unknown]);
+  expect(await withEach(leader, SYNC_MS, "one")).toEqual(["200 false", unknown, unknown]);
 
   first?.resume();
   second?.resume();
@@ -127,16 +131,17 @@ const CONFIGURED = [
 for (const { concern, nodes, whole, oneAway, twoAway } of CONFIGURED) {
   const [name = "nothing", value = ""] = Object.entries(concern)[0] ?? [];
   test(`${nodes} nodes with ${name} ${value} answer a write with ${twoAway} while two of them are paused`, async () => {
-    await using cluster = await startCluster({ nodes, env: concern });
+    await using cluster = await startCluster({ nodes, env: { ...LASTING_LEADER, ...concern } });
     await makeTopic(cluster, TOPIC);
     const leader = await cluster.leader();
     const [first, second] = await cluster.followers();
 
     expect(said(await write(leader, TOPIC, "a"))).toEqual(whole);
     first?.pause();
-    expect(said(await write(leader, TOPIC, "b", { timeoutMs: SHORT_MS }))).toEqual(oneAway);
+    expect(said(await write(leader, TOPIC, "b", { timeoutMs: SYNC_MS }))).toEqual(oneAway);
     second?.pause();
-    expect(said(await write(leader, TOPIC, "c", { timeoutMs: SHORT_MS }))).toBe(twoAway);
+    const timeoutMs = twoAway.startsWith("200") ? SYNC_MS : SHORT_MS;
+    expect(said(await write(leader, TOPIC, "c", { timeoutMs }))).toBe(twoAway);
   });
 }
 

@@ -22,7 +22,8 @@ const TOPIC = "disks";
 const FULL_DISK_MIB = 160;
 const FOREIGN_MIB = 145;
 const FROZEN_DISK_MIB = 768;
-const SHORT_MS = 400;
+/** Timeout of writes with `ack=all`. A majority must sync them in this time, even on a busy machine. */
+const SYNC_MS = 2000;
 
 /** Starts a cluster whose second node has its own file system. */
 async function withDisk(
@@ -113,7 +114,7 @@ test.if(canMount("tmpfs"))(
     const value = "x".repeat(200_000);
     await cluster.until("the follower stores no more", async () => {
       expect((await write(leader, TOPIC, value)).fields).toMatchObject({ synced: true });
-      const wide = await write(leader, TOPIC, value, { ack: "all", timeoutMs: SHORT_MS });
+      const wide = await write(leader, TOPIC, value, { ack: "all", timeoutMs: SYNC_MS });
       return wide.fields.synced === false;
     });
     await own.line("disk_full");
@@ -181,7 +182,7 @@ test.if(canFreeze)("a follower with a frozen disk delays only writes with ack=al
   for (const value of names("stalled", 20))
     expect((await write(leader, TOPIC, value)).fields).toMatchObject({ synced: true });
   expect(performance.now() - begun).toBeLessThan(5000);
-  const wide = await write(leader, TOPIC, "wide", { ack: "all", timeoutMs: SHORT_MS });
+  const wide = await write(leader, TOPIC, "wide", { ack: "all", timeoutMs: SYNC_MS });
   expect(wide.fields).toMatchObject({ synced: false });
   disk.stall(false);
 

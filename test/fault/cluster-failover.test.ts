@@ -45,7 +45,7 @@ test("a node that missed acknowledged records is not elected, even with the high
 });
 
 test("killing five leaders in a row right after an acknowledgement loses no record, and the others continue soon", async () => {
-  await using cluster = await startCluster();
+  await using cluster = await startCluster({ hasFastElections: true });
   await makeTopic(cluster, TOPIC);
   const expected: string[] = [];
   for (let lead = 0; lead < 5; lead++) {
@@ -117,13 +117,18 @@ test.if(canCut)(
 test.if(canCut)(
   "an isolated node does not increase the term, and does not disturb the others when it returns",
   async () => {
-    await using cluster = await startCluster({ network: "namespaces" });
+    await using cluster = await startCluster({
+      network: "namespaces",
+      envOf: (node) => (node === 2 ? { RF_HA_ELECTION_TIMEOUT_MS: "300" } : {}),
+    });
+    const cutOff = cluster.node(2);
+    if ((await cluster.leader()) === cutOff) await cluster.transfer(cluster.node(0));
+    await cluster.same();
     const leader = await cluster.leader();
     const term = await termOf(leader);
-    const cutOff = await cluster.follower();
 
     cluster.isolate(cutOff, "both");
-    // Wait for several election timeouts.
+    // Wait for several election timeouts of the isolated node.
     const until = performance.now() + 2500;
     await cluster.until("the node has stood for election in vain", async () => {
       expect(await termOf(cutOff)).toBe(term);
@@ -164,7 +169,7 @@ test.if(canCut)(
 );
 
 test("terms and votes survive a restart of all nodes", async () => {
-  await using cluster = await startCluster();
+  await using cluster = await startCluster({ hasFastElections: true });
   await makeTopic(cluster, TOPIC);
   await store(cluster, TOPIC, names("before", 3));
   const terms = await Promise.all(cluster.nodes.map(termOf));

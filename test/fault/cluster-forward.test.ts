@@ -77,13 +77,19 @@ while not sys.stdin.closed:
 `;
 
 test(`clients behind a load balancer write through ${KILLS} kills of leaders, and each record is stored once`, async () => {
-  await using cluster = await startCluster({ env: { RF_HA_WRITES: "forward" } });
+  await using cluster = await startCluster({
+    hasFastElections: true,
+    env: { RF_HA_WRITES: "forward" },
+  });
   using balancer = balance(cluster);
   const url = balancer.url.href;
-  const made = await fetch(`${url}broker/topics`, {
-    method: "POST",
-    headers: { authorization: "Bearer dev" },
-    body: JSON.stringify({ name: TOPIC, partitions: 2 }),
+  const made = await cluster.until("a leader answers the request for the topic", async () => {
+    const reply = await fetch(`${url}broker/topics`, {
+      method: "POST",
+      headers: { authorization: "Bearer dev" },
+      body: JSON.stringify({ name: TOPIC, partitions: 2 }),
+    });
+    return [503, 504].includes(reply.status) ? undefined : reply;
   });
   expect(made.status).toBe(200);
 

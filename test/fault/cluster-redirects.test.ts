@@ -19,7 +19,7 @@ const WRITES: readonly (readonly [method: "POST" | "DELETE", path: string, body:
   ["POST", `/broker/topics/${TOPIC}/produce?partition=0`, "value"],
   [
     "POST",
-    `/broker/topics/${TOPIC}/produce?partition=0&idempotency_key=a%20b%2Fc&timeout_ms=500`,
+    `/broker/topics/${TOPIC}/produce?partition=0&idempotency_key=a%20b%2Fc&timeout_ms=5000`,
     "value",
   ],
   ["POST", `/broker/topics/${TOPIC}/produce-ndjson?partition=0`, "one\ntwo"],

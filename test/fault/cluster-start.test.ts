@@ -1,6 +1,6 @@
 // New clusters of three, five and seven nodes, started as documented: node 1 always becomes the first leader. Then node 2
 // is killed, misses writes and catches up after its restart. `STARTS=10 LEADER_MS=3000` tests each size with and without TLS,
-// ten times, and needs an idle machine.
+// ten times, with the election timeout of production, and needs an idle machine.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
@@ -45,6 +45,7 @@ async function startAndUse(nodes: number, isTls: boolean, start: number): Promis
   const ids = Array.from({ length: nodes }, (_, i) => `node${i + 1}`);
   const certificateEnv = isTls ? plainCertificates(ids) : undefined;
   await using cluster = await makeCluster({
+    hasFastElections: STARTS_TEXT !== undefined,
     nodes,
     isTls: false,
     priorities: ids.map((_, i) => PRIORITY_MAX - i * PRIORITY_STEP),

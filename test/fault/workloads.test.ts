@@ -112,7 +112,7 @@ async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<s
 test.each([1, 3])("%i nodes run typical workloads", async (nodes) => {
   await using cluster = await startCluster({
     nodes,
-    env: { RF_LOG_LEVEL: "info", RF_HA_ELECTION_TIMEOUT_MS: "2000" },
+    env: { RF_LOG_LEVEL: "info" },
   });
   const names = chosen.map(({ name }) => name).join(", ");
   console.log(`${nodes} nodes, ${names}: ${await live(cluster, chosen)}`);

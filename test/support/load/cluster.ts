@@ -107,9 +107,13 @@ export class ClusterLoad implements AsyncDisposable {
     await this.#demand("/broker/topics", this.rocket.shape);
   }
 
+  /** Sends an idempotent request to the leader, and repeats it if the leader changes. */
   async #demand(path: string, body: unknown): Promise<void> {
-    const leader = await this.#cluster.leader();
-    const reply = await leader.ask(path, { method: "POST", body: JSON.stringify(body) });
+    const reply = await this.#cluster.until(`a leader answers ${path}`, async () => {
+      const leader = await this.#cluster.leader();
+      const answer = await leader.ask(path, { method: "POST", body: JSON.stringify(body) });
+      return [307, 503, 504].includes(answer.status) ? undefined : answer;
+    });
     if (reply.status !== 200) throw new Error(`${path} is refused: ${await reply.text()}`);
   }
 

@@ -21,6 +21,8 @@ export const CLUSTER_MS_MAX = 120_000;
 const ASK_MS_MAX = 5000;
 /** Number of log lines per node in a report. */
 const REPORT_LINES = 25;
+/** Election timeout of test clusters. It is long, so that a leader that a busy machine stalls stays the leader. */
+const ELECTION_TIMEOUT_MS = 2000;
 
 export interface ClusterOptions {
   /** Number of nodes in the initial node list; default 3. */
@@ -33,6 +35,8 @@ export interface ClusterOptions {
   readonly isTls?: boolean;
   /** Whether clients use HTTPS. The caller configures the certificates. */
   readonly isHttps?: boolean;
+  /** Whether the nodes keep the short election timeout of production. The caller must then tolerate a new leader at any time. */
+  readonly hasFastElections?: boolean;
   /** Settings of all nodes. */
   readonly env?: Readonly<Record<string, string>>;
   /** Additional settings of one node. */
@@ -421,7 +425,7 @@ export { canCut };
 
 /** Creates a cluster without starting its nodes. */
 export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const { nodes: count = 3, spares = 0, isHttps = false } = options;
+  const { nodes: count = 3, spares = 0, isHttps = false, hasFastElections = false } = options;
   const { hostName, priorities, env, envOf } = options;
   await using stack = new AsyncDisposableStack();
   const total = count + spares;
@@ -457,6 +461,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
         RF_HA_NODES: listed.map(entry).join(","),
         RF_HA_NODE_ID: node.id,
         RF_HTTP_ADDR: new URL(node.url).host,
+        ...(!hasFastElections && { RF_HA_ELECTION_TIMEOUT_MS: String(ELECTION_TIMEOUT_MS) }),
         ...(isElsewhere && {
           RF_HA_SECRET: "what the nodes of a test know",
           RF_BEARER_TOKENS: NETWORK_TOKEN,

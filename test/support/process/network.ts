@@ -56,11 +56,11 @@ const nameOf = (pid: number): string => `ay${pid.toString(36).padStart(PID_CHARS
 
 /** Finds an address block that no other cluster on this machine uses. */
 function freeBlock(): string {
-  const shown = Bun.spawnSync(["ip", "-o", "-4", "addr"]).stdout.toString();
+  const shown = Bun.spawnSync(["ip", "-4", "route"]).stdout.toString();
   for (;;) {
     // RFC 2544 reserves these addresses for benchmarks, so no real network uses them.
     const block = `198.${anyByte() % 2 === 0 ? 18 : 19}.${anyByte()}`;
-    if (!shown.includes(` ${block}.`)) return block;
+    if (!shown.includes(`${block}.`)) return block;
   }
 }
 
@@ -78,7 +78,11 @@ function sweep(): void {
     Bun.spawnSync(["ip", "link", "delete", name], QUIET);
 }
 
-/** Puts each node into a namespace. All nodes and this machine are on one bridge. */
+/**
+ * Puts each node into a namespace. All nodes and this machine are on one bridge.
+ * This machine gets routes, but no interface address, not even a link-local one. Chromium aborts its requests with
+ * `ERR_NETWORK_CHANGED` whenever an address appears or disappears, and browser tests run at the same time.
+ */
 export function namespaceNetwork(nodes: number): ClusterNetwork {
   sweep();
   const chance = Math.floor(Math.random() * 36 ** RANDOM_CHARS);
@@ -104,11 +108,14 @@ export function namespaceNetwork(nodes: number): ClusterNetwork {
       [],
       [
         `link add ${name} type bridge`,
-        `addr add ${host(OWN_HOST)}/24 dev ${name}`,
+        `link set ${name} addrgenmode none`,
         `link set ${name} up`,
+        `route add local ${host(OWN_HOST)} dev ${name}`,
+        `route add ${host(0)}/24 dev ${name} src ${host(OWN_HOST)}`,
         ...all.flatMap((node) => [
           `netns add ${space(node)}`,
           `link add ${name}v${node} type veth peer name eth0 address ${macOf(node)} netns ${space(node)}`,
+          `link set ${name}v${node} addrgenmode none`,
           `link set ${name}v${node} master ${name} up`,
         ]),
       ],

@@ -11,6 +11,8 @@ import { sqlView } from "./sql-view.ts";
 import { topicsView, topicView } from "./topics-view.ts";
 
 const REFRESH_MS = 2000;
+/** Milliseconds without a reply after which the console reports that its node does not answer. */
+const SILENCE_MS_MAX = 5000;
 
 const main = find("main", HTMLElement);
 const tokenForm = find("token-form", HTMLFormElement);
@@ -46,21 +48,28 @@ function askForToken(reason: string): void {
   tokenForm.querySelector("input")?.focus();
 }
 
+function showUnreachable(): void {
+  showError(
+    otherNodes.length === 0
+      ? "This node does not answer."
+      : "This node does not answer. Other nodes: ",
+    ...otherNodes.flatMap((url) => [link(url, url), document.createTextNode(" ")]),
+  );
+}
+
 async function refresh(): Promise<void> {
   if (document.hidden || !tokenForm.hidden) return;
+  // Requests to a frozen or partitioned node do not fail: they wait.
+  const silence = setTimeout(showUnreachable, SILENCE_MS_MAX);
   try {
     await view?.refresh?.();
     showError("");
   } catch (error) {
     if (error instanceof Refused && error.code === "unauthorized") askForToken("");
-    else if (error instanceof Refused && error.code === "unreachable")
-      showError(
-        otherNodes.length === 0
-          ? "This node does not answer."
-          : "This node does not answer. Other nodes: ",
-        ...otherNodes.flatMap((url) => [link(url, url), document.createTextNode(" ")]),
-      );
+    else if (error instanceof Refused && error.code === "unreachable") showUnreachable();
     else showError(wordsOf(error));
+  } finally {
+    clearTimeout(silence);
   }
 }
 

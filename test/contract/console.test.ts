@@ -2,16 +2,14 @@
 // light and dark mode. The tests save screenshots in `test/artefacts`.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 
-const ARTEFACTS = join(import.meta.dir, "../artefacts");
-const CHROMIUM = Bun.which("chromium") ?? "";
 setDefaultTimeout(180_000);
 const TOKEN = "operator-token-1";
 const WIDE = { width: 1280, height: 900 };
@@ -23,11 +21,9 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
   const { path, clean } = temporaryDirectory();
 
   beforeAll(async () => {
-    mkdirSync(ARTEFACTS, { recursive: true });
     const env = { RF_BEARER_TOKENS: TOKEN, RF_HTTP_ADDR: "127.0.0.1:0" };
     node = await startNode({ dataDir: join(path, "data"), env });
-    const args = ["--no-sandbox", "--disable-gpu"];
-    browser = await chromium.launch({ executablePath: CHROMIUM, args });
+    browser = await launchBrowser();
   });
 
   afterAll(async () => {
@@ -36,24 +32,8 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
     clean();
   });
 
-  /** Opens the console. Fails on errors of the page and on requests to other servers. */
-  async function open(
-    options: Parameters<Browser["newContext"]>[0],
-    look: (page: Page) => Promise<void>,
-    url = node.url,
-  ) {
-    const context = await browser.newContext(options);
-    const page = await context.newPage();
-    const complaints: string[] = [];
-    page.on("pageerror", (error) => complaints.push(error.message));
-    page.on("request", (request) => {
-      if (!request.url().startsWith(url)) complaints.push(request.url());
-    });
-    await page.goto(url);
-    await look(page);
-    expect(complaints).toEqual([]);
-    await context.close();
-  }
+  const open = (options: VisitOptions, look: (page: Page) => Promise<void>, url = node.url) =>
+    visit(browser, url, { ...options, allowsFailedRequests: true }, look);
 
   async function enter(page: Page, token = TOKEN): Promise<void> {
     await page.getByLabel("Token", { exact: true }).fill(token);
@@ -111,7 +91,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
         await page.getByLabel("That contain").fill("");
         await press("button", "Find");
         await page.getByText("3 messages").waitFor();
-        await page.screenshot({ path: join(ARTEFACTS, `console-${topic}.png`), fullPage: true });
+        await page.screenshot({ path: artefact(`console-${topic}.png`), fullPage: true });
 
         await press("link", "Groups");
         const reset = page.locator("section", { hasText: "Reset a group" });
@@ -224,7 +204,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       await page.keyboard.press("Control+Enter");
       await page.getByText("2 rows from 3 records").waitFor();
       expect(await isWide()).toBe(false);
-      await page.screenshot({ path: join(ARTEFACTS, "console-sql-dark.png"), fullPage: true });
+      await page.screenshot({ path: artefact("console-sql-dark.png"), fullPage: true });
       await page.getByRole("link", { name: "Keys" }).click();
       const store = page.locator("section", { hasText: "Store a key" });
       await store.getByLabel("Namespace").fill("jobs");
@@ -251,7 +231,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
         await follower.kill();
         await page.getByRole("row", { name: follower.id }).getByText("down").waitFor();
         const name = `console-cluster-${colorScheme}.png`;
-        await page.screenshot({ path: join(ARTEFACTS, name), fullPage: true });
+        await page.screenshot({ path: artefact(name), fullPage: true });
       };
       await open({ viewport, colorScheme }, look, leader.url);
     },
@@ -264,6 +244,17 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       await page.route("**/ha/membership", (route) => route.abort());
       await page.getByText("This node does not answer").waitFor();
       await page.unroute("**/ha/membership");
+      await page.getByText("This node does not answer").waitFor({ state: "hidden" });
+    });
+  });
+
+  test("a frozen node is shown as away until it continues", async () => {
+    await open({}, async (page) => {
+      await enter(page);
+      await page.getByText("leads 1 node").waitFor();
+      process.kill(node.pid, "SIGSTOP");
+      await page.getByText("This node does not answer").waitFor();
+      process.kill(node.pid, "SIGCONT");
       await page.getByText("This node does not answer").waitFor({ state: "hidden" });
     });
   });

@@ -2,16 +2,15 @@
 // to the section. The tests save screenshots in `test/artefacts`.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { type Browser, chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { pagePaths } from "../../src/manual/mod.ts";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 import { call } from "../support/process/node-client.ts";
 
-const ARTEFACTS = join(import.meta.dir, "../artefacts");
 setDefaultTimeout(180_000);
 
 describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
@@ -20,10 +19,8 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
   const { path, clean } = temporaryDirectory();
 
   beforeAll(async () => {
-    mkdirSync(ARTEFACTS, { recursive: true });
     node = await startNode({ dataDir: join(path, "data") });
-    const executablePath = Bun.which("chromium") ?? "";
-    browser = await chromium.launch({ executablePath, args: ["--no-sandbox", "--disable-gpu"] });
+    browser = await launchBrowser();
   });
 
   afterAll(async () => {
@@ -32,29 +29,14 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
     clean();
   });
 
-  /** Opens a page. Fails on errors, missing files, and on requests to other servers. */
-  async function open(
-    options: Parameters<Browser["newContext"]>[0],
-    look: (page: Page) => Promise<void>,
-  ) {
-    const context = await browser.newContext(options);
-    const page = await context.newPage();
-    const complaints: string[] = [];
-    page.on("pageerror", (error) => complaints.push(error.message));
-    page.on("console", (message) => complaints.push(message.text()));
-    page.on("response", (response) => {
-      if (!response.ok() || !response.url().startsWith(node.url)) complaints.push(response.url());
-    });
-    await look(page);
-    expect(complaints).toEqual([]);
-    await context.close();
-  }
+  const open = (path: string, options: VisitOptions, look: (page: Page) => Promise<void>) =>
+    visit(browser, node.url + path, options, look);
 
   test.each([
     [1280, "light"],
     [390, "dark"],
   ] as const)("no page is wider than a window of %p px", async (width, colorScheme) => {
-    await open({ viewport: { width, height: 900 }, colorScheme }, async (page) => {
+    await open("/docs", { viewport: { width, height: 900 }, colorScheme }, async (page) => {
       const wide: string[] = [];
       for (const name of pagePaths) {
         await page.goto(`${node.url}/docs/${name}`);
@@ -68,15 +50,14 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
       for (const name of ["topics", "durability"]) {
         await page.goto(`${node.url}/docs/concepts/${name}`);
         expect(await page.evaluate("document.querySelector('main img').naturalWidth")).toBe(720);
-        await page.screenshot({ path: join(ARTEFACTS, `docs-${name}-${width}.png`) });
+        await page.screenshot({ path: artefact(`docs-${name}-${width}.png`) });
       }
     });
   });
 
   test("a search leads to a section, whose code is copied with a button", async () => {
     const permissions = ["clipboard-read"];
-    await open({ viewport: { width: 1280, height: 900 }, permissions }, async (page) => {
-      await page.goto(`${node.url}/docs`);
+    await open("/docs", { viewport: { width: 1280, height: 900 }, permissions }, async (page) => {
       await page.getByRole("searchbox").fill("delete before");
       await page.keyboard.press("Enter");
       await page.getByRole("link", { name: "HTTP: Delete before" }).click();
@@ -93,8 +74,7 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
   });
 
   test("Swagger UI is dark in dark mode, keeps the token, and its examples create a topic and a record", async () => {
-    await open({ colorScheme: "dark" }, async (page) => {
-      await page.goto(`${node.url}/swagger`);
+    await open("/swagger", { colorScheme: "dark" }, async (page) => {
       await page.getByRole("button", { name: "Authorize", exact: true }).click();
       await page.locator(".auth-container input").first().fill("dev");
       await page.keyboard.press("Enter");
@@ -109,7 +89,7 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
           '"ok": true',
         );
       }
-      await page.screenshot({ path: join(ARTEFACTS, "swagger-dark.png") });
+      await page.screenshot({ path: artefact("swagger-dark.png") });
       const background = "getComputedStyle(document.documentElement).backgroundColor";
       expect(await page.evaluate<string>(background)).toMatch(/^rgb\(\d\d?, \d\d?, \d\d?\)$/);
     });

@@ -2,40 +2,33 @@
 // able to use a node with the default token.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { chromium } from "playwright-core";
 import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
+import { launchBrowser } from "../support/process/browser.ts";
 import { startNode } from "../support/process/node.ts";
 
-const CHROMIUM = Bun.which("chromium");
 setDefaultTimeout(300_000);
 
 test.if(hasTools("chromium"))(
   "a page with a foreign host name cannot read or write on a node with the default token",
   async () => {
     const dataDir = testDirectory();
-    const browser = await chromium.launch({
-      executablePath: CHROMIUM ?? "",
-      args: [
-        "--no-sandbox",
-        "--disable-gpu",
-        "--host-resolver-rules=MAP page.example 127.0.0.1",
-        // Newer browsers ask the user before a page may access the local network. The node must not rely on that prompt.
-        "--disable-features=LocalNetworkAccessChecks,BlockInsecurePrivateNetworkRequests",
-      ],
-    });
-    try {
-      await using node = await startNode({ dataDir });
-      const { port } = new URL(node.url);
-      const ask = async (name: string): Promise<unknown> => {
-        const page = await browser.newPage();
-        const address = `http://${name}:${port}/`;
-        // Simulates the page as the attacker's server delivered it before the DNS rebinding.
-        await page.route(address, (route) =>
-          route.fulfill({ contentType: "text/html", body: "<title>A page</title>" }),
-        );
-        await page.goto(address);
-        return await page.evaluate(`(async () => {
+    await using browser = await launchBrowser(
+      "--host-resolver-rules=MAP page.example 127.0.0.1",
+      // Newer browsers ask the user before a page may access the local network. The node must not rely on that prompt.
+      "--disable-features=LocalNetworkAccessChecks,BlockInsecurePrivateNetworkRequests",
+    );
+    await using node = await startNode({ dataDir });
+    const { port } = new URL(node.url);
+    const ask = async (name: string): Promise<unknown> => {
+      const page = await browser.newPage();
+      const address = `http://${name}:${port}/`;
+      // Simulates the page as the attacker's server delivered it before the DNS rebinding.
+      await page.route(address, (route) =>
+        route.fulfill({ contentType: "text/html", body: "<title>A page</title>" }),
+      );
+      await page.goto(address);
+      return await page.evaluate(`(async () => {
           const outcomes = [];
           for (const [method, body] of [["PUT", "x"], ["GET", undefined]]) {
             const headers = { authorization: "Bearer dev" };
@@ -44,19 +37,16 @@ test.if(hasTools("chromium"))(
           }
           return outcomes;
         })()`);
-      };
+    };
 
-      expect(await ask("page.example")).toEqual([
-        [403, "forbidden"],
-        [403, "forbidden"],
-      ]);
-      // The same page with a host name of this machine is allowed, so the node decides by the host name.
-      expect(await ask("localhost")).toEqual([
-        [200, undefined],
-        [200, undefined],
-      ]);
-    } finally {
-      await browser.close();
-    }
+    expect(await ask("page.example")).toEqual([
+      [403, "forbidden"],
+      [403, "forbidden"],
+    ]);
+    // The same page with a host name of this machine is allowed, so the node decides by the host name.
+    expect(await ask("localhost")).toEqual([
+      [200, undefined],
+      [200, undefined],
+    ]);
   },
 );

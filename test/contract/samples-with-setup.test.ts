@@ -3,9 +3,9 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { chromium } from "playwright-core";
 import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
+import { launchBrowser } from "../support/process/browser.ts";
 import { type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { program, spawnNode, startNode } from "../support/process/node.ts";
 import { call } from "../support/process/node-client.ts";
@@ -97,7 +97,7 @@ test.if(hasTools("chromium"))("a page of another origin follows a topic", async 
   const [create] = await sampleOf(HTTP, "curl -X POST localhost:1109/auth/token");
   const { token } = JSON.parse(await run(create.replace("localhost:1109", new URL(node.url).host)));
 
-  await using browser = await chromium.launch({ executablePath: Bun.which("chromium") ?? "" });
+  await using browser = await launchBrowser();
   const page = await browser.newPage();
   await page.goto(site.url.href);
   const [follow] = await sampleOf(HTTP, "new EventSource");

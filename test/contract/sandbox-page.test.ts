@@ -2,102 +2,55 @@
 // The tests save screenshots in `test/artefacts`.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdirSync } from "node:fs";
-import { join } from "node:path";
-import { type Browser, chromium, type Page } from "playwright-core";
-import { assert } from "../../src/lib/assert.ts";
+import type { Browser, Page } from "playwright-core";
 import { hasTools } from "../support/available.ts";
-import { type RunningSandbox, startSandbox } from "../support/process/sandbox.ts";
+import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
+import { startSandbox } from "../support/process/sandbox.ts";
 
-const ARTEFACTS = join(import.meta.dir, "../artefacts");
-const CHROMIUM = Bun.which("chromium");
-const TEST_MS_MAX = 300_000;
-setDefaultTimeout(TEST_MS_MAX);
-const VERDICT_MS_MAX = 60_000;
+setDefaultTimeout(300_000);
 const WIDE = { width: 1100, height: 900 };
-const VISITS_MAX = 3;
-const OPEN_MS_MAX = 30_000;
-const NETWORK_CHANGED = "ERR_NETWORK_CHANGED";
-type BrowserOptions = Parameters<Browser["newContext"]>[0];
 const NARROW = { width: 400, height: 800 };
 
 describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => {
-  let sandbox: RunningSandbox;
+  let browser: Browser;
 
   beforeAll(async () => {
-    mkdirSync(ARTEFACTS, { recursive: true });
-    sandbox = await startSandbox();
-  }, TEST_MS_MAX);
+    browser = await launchBrowser();
+  });
 
-  afterAll(() => sandbox[Symbol.asyncDispose]());
+  afterAll(() => browser?.close());
 
-  /** Opens the page in a new browser, and collects what the browser complains about. */
-  async function open(browser: Browser, options: BrowserOptions, complaints: string[]) {
-    const context = await browser.newContext({ viewport: WIDE, ...options });
-    const page = await context.newPage();
-    page.on("pageerror", (error) => complaints.push(error.message));
-    page.on("console", (message) => {
-      if (message.type() === "error") complaints.push(message.text());
+  /** Starts a sandbox, opens its page, and waits until the visitor's node is ready. */
+  async function open(options: VisitOptions, look: (page: Page) => Promise<void>): Promise<void> {
+    await using sandbox = await startSandbox();
+    await visit(browser, sandbox.url, { viewport: WIDE, ...options }, async (page) => {
+      await page.getByText("Ready. A cluster of 1").waitFor();
+      await look(page);
     });
-    page.on("request", (request) => {
-      if (!request.url().startsWith(sandbox.url)) complaints.push(request.url());
-    });
-    await page.goto(sandbox.url);
-    return page;
-  }
-
-  /**
-   * Visits the page. Fails on any error of the browser and on any request to another server. The visit is repeated if the
-   * browser itself did not start, or dropped its requests because another test has created a network device.
-   */
-  async function visit(options: BrowserOptions, look: (page: Page) => Promise<void>) {
-    for (let visits = 1; ; visits++) {
-      const isLast = visits === VISITS_MAX;
-      const complaints: string[] = [];
-      const wasDisturbed = (): boolean => complaints.some((one) => one.includes(NETWORK_CHANGED));
-      await using browser = await chromium.launch({
-        executablePath: CHROMIUM ?? "",
-        args: ["--no-sandbox", "--disable-gpu"],
-      });
-      const opening = open(browser, options, complaints);
-      const page = await Promise.race([opening, Bun.sleep(OPEN_MS_MAX)]).catch(() => undefined);
-      if (page === undefined && !isLast) continue;
-      assert(page !== undefined, "The browser starts within three attempts");
-      try {
-        await page.getByText("Ready. A cluster of 1").waitFor();
-        await look(page);
-        if (!wasDisturbed()) expect(complaints).toEqual([]);
-        await page.getByRole("button", { name: "Start over" }).click();
-      } catch (error) {
-        if (isLast || !wasDisturbed()) throw error;
-      }
-      if (!wasDisturbed()) return;
-      expect(isLast ? complaints : []).toEqual([]);
-    }
   }
 
   const isNoWider = (page: Page): Promise<boolean> =>
     page.evaluate("document.documentElement.scrollWidth <= window.innerWidth");
 
   test("a click on the button runs the crash test and shows the result with its details", async () => {
-    await visit({ colorScheme: "light" }, async (page) => {
+    await open({ colorScheme: "light" }, async (page) => {
       await page.getByRole("button", { name: "Run crash test" }).click();
 
-      await page.getByText("Nothing was lost").waitFor({ timeout: VERDICT_MS_MAX });
+      await page.getByText("Nothing was lost").waitFor();
       await page.getByText("round 2: SIGKILL to node1").waitFor();
       await page.getByText("Report as JSON").click();
       const json = await page.getByLabel("Report as JSON").textContent();
       expect(JSON.parse(json ?? "")).toMatchObject({ ok: true, nodes: 1, faults: { lost: 0 } });
       await page.getByText("Report as JSON").click();
       expect(await isNoWider(page)).toBe(true);
-      await page.screenshot({ path: join(ARTEFACTS, "sandbox-light.png"), fullPage: true });
+      await page.screenshot({ path: artefact("sandbox-light.png"), fullPage: true });
       await page.evaluate("scrollTo(0, 0)");
-      await page.screenshot({ path: join(ARTEFACTS, "sandbox.png") });
+      await page.screenshot({ path: artefact("sandbox.png") });
     });
   });
 
   test("visitors can test three nodes, produce, consume and commit with the keyboard alone, in dark mode", async () => {
-    await visit({ colorScheme: "dark" }, async (page) => {
+    await open({ colorScheme: "dark" }, async (page) => {
       const { keyboard } = page;
       const focused = (): Promise<string> =>
         page.evaluate("document.activeElement.name || document.activeElement.textContent.trim()");
@@ -114,7 +67,7 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
       const outline = "getComputedStyle(document.activeElement).outlineStyle";
       expect(await page.evaluate(outline)).toBe("solid");
       await keyboard.press("Enter");
-      await page.getByText("Nothing was lost").waitFor({ timeout: VERDICT_MS_MAX });
+      await page.getByText("Nothing was lost").waitFor();
       expect(await focused()).toBe("Run crash test");
       expect(await page.getByText(/SIGKILL to node[123]/).count()).toBe(2);
 
@@ -132,23 +85,39 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
       await tabTo("Commit 0");
       await keyboard.press("Enter");
       await page.getByText("g1: committed 0, lag 0").waitFor();
-      await page.screenshot({ path: join(ARTEFACTS, "sandbox-dark.png"), fullPage: true });
+      await page.screenshot({ path: artefact("sandbox-dark.png"), fullPage: true });
     });
   });
 
   test("the page fits a window of 400 pixels", async () => {
-    await visit({ colorScheme: "light", viewport: NARROW }, async (page) => {
+    await open({ colorScheme: "light", viewport: NARROW }, async (page) => {
       await page.getByRole("button", { name: "Run crash test" }).click();
-      await page.getByText("Nothing was lost").waitFor({ timeout: VERDICT_MS_MAX });
+      await page.getByText("Nothing was lost").waitFor();
 
       expect(await isNoWider(page)).toBe(true);
-      await page.screenshot({ path: join(ARTEFACTS, "sandbox-narrow.png"), fullPage: true });
+      await page.screenshot({ path: artefact("sandbox-narrow.png"), fullPage: true });
+    });
+  });
+
+  test("Start over gives the visitor a new node without the records of the old one", async () => {
+    await open({ allowsFailedRequests: true }, async (page) => {
+      const produce = async (): Promise<void> => {
+        await page.getByLabel("chooses the partition").fill("one partition");
+        await page.getByRole("button", { name: "Produce" }).click();
+        await page.getByText("On disk at offset 0").waitFor();
+      };
+      await produce();
+      const reloaded = page.waitForEvent("load");
+      await page.getByRole("button", { name: "Start over" }).click();
+      await reloaded;
+      await page.getByText("Ready. A cluster of 1").waitFor();
+      await produce();
     });
   });
 
   test("text has enough contrast in light and dark mode", async () => {
     for (const colorScheme of ["light", "dark"] as const)
-      await visit({ colorScheme }, async (page) => {
+      await open({ colorScheme }, async (page) => {
         // WCAG 2.2, contrast (minimum): 4.5 to 1 for text.
         const worst = await page.evaluate(CONTRAST);
         expect({ colorScheme, isEnough: Number(worst) >= 4.5 }).toEqual({

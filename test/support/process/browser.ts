@@ -1,0 +1,56 @@
+// Runs Chromium for the tests of web pages.
+
+import { expect } from "bun:test";
+import { join } from "node:path";
+import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
+
+/** Longest wait for one step on a page. */
+const STEP_MS_MAX = 60_000;
+
+/** The browser's settings for one visit. */
+export interface VisitOptions extends BrowserContextOptions {
+  /** Whether the page may get error replies, such as a 401 before the user has entered a token. */
+  readonly allowsFailedRequests?: boolean;
+}
+
+/** Starts the Chromium that is on the PATH, with additional flags. */
+export const launchBrowser = (...flags: readonly string[]): Promise<Browser> =>
+  chromium.launch({
+    executablePath: Bun.which("chromium") ?? "",
+    args: ["--disable-gpu", ...flags],
+  });
+
+/** The path of a screenshot in `test/artefacts`. */
+export const artefact = (name: string): string => join(import.meta.dir, "../../artefacts", name);
+
+/**
+ * Opens `url` with empty storage and runs `look`. Fails on errors of the page and on requests to other servers. If `look` fails,
+ * prints the browser's messages and the text of the page.
+ */
+export async function visit(
+  browser: Browser,
+  url: string,
+  { allowsFailedRequests = false, ...options }: VisitOptions,
+  look: (page: Page) => Promise<void>,
+): Promise<void> {
+  await using context = await browser.newContext(options);
+  context.setDefaultTimeout(STEP_MS_MAX);
+  const page = await context.newPage();
+  const errors: string[] = [];
+  /** The browser's console, where Chromium also reports each failed request. */
+  const messages: string[] = [];
+  page.on("pageerror", (error) => errors.push(error.message));
+  page.on("console", (message) => messages.push(`${message.text()} ${message.location().url}`));
+  page.on("request", (request) => {
+    if (!request.url().startsWith(new URL(url).origin)) errors.push(request.url());
+  });
+  try {
+    await page.goto(url);
+    await look(page);
+  } catch (error) {
+    const text = await page.innerText("body", { timeout: 1000 }).catch(String);
+    console.error({ errors, messages, text });
+    throw error;
+  }
+  expect(allowsFailedRequests ? errors : [...errors, ...messages]).toEqual([]);
+}

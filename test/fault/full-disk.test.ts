@@ -252,12 +252,14 @@ test.if(canMount("btrfs"))(
       groups += 1;
       return commit(node.url, TOPIC, `g${groups}`, 0, 0);
     };
-    await waitUntil("commits are refused", async () => (await later()) === 507);
+    while ((await later()) !== 507) await Bun.sleep(1);
     await node.kill("SIGKILL");
     node = await startNode({ dataDir, env: SETTINGS });
     // The commit may succeed on the full disk, because the node keeps some space in reserve.
     expect(await later()).toBeOneOf([200, 507]);
     rmSync(join(disk.path, "filler"));
+    // btrfs frees the space of a deleted file only with its next transaction, which may be 30 seconds away.
+    Bun.spawnSync(["sync", "--file-system", disk.path]);
     await waitUntil("there is room", () => isTaken(node));
     expect(await later()).toBe(200);
     expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });

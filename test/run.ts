@@ -8,7 +8,14 @@ import { temporaryDirectory } from "./support/disk/real-disk.ts";
 const { path, clean } = temporaryDirectory();
 const missing = join(path, "missing");
 writeFileSync(missing, "");
-const options = ["--parallel=3", "--timings=test/timings.json", "--timeout", "300000"];
+// Files share the modules of their worker process, so that each module is loaded and compiled once.
+const options = [
+  "--parallel=4",
+  "--no-isolate",
+  "--timings=test/timings.json",
+  "--timeout",
+  "300000",
+];
 const run = Bun.spawn([process.execPath, "test", ...options, ...process.argv.slice(2)], {
   env: { ...process.env, MISSING_NEEDS_FILE: missing },
   stdio: ["inherit", "inherit", "inherit"],

@@ -39,6 +39,8 @@ ask() {
     -H "@$work/token" "$@" "$BASE$path" 2>"$work/$slot.error") || status=000
   body=$(cat "$work/$slot")
 }
+# Sets $number to a whole number of the last reply. Loops use this, because starting jq takes longer than a request.
+number() { number=${body#*\""$1"\":}; number=${number%%[!0-9]*}; } # FIELD
 post() { path=$1 data=$2; shift 2; ask POST "$path" -d "$data" "$@"; }
 
 result() { # NAME PASSED DETAIL
@@ -330,7 +332,7 @@ keep_writing() { # WRITER
     query="partition=0" && [ "$1" = plain ] || query="partition=0&idempotency_key=$1-$i"
     post "/broker/topics/$run.kills/produce?$query" "$1-$i"
     if [ "$status" = 200 ]; then
-      printf '%s %s\n' "$(printf '%s' "$body" | jq -r .offset)" "$1-$i" >>"$work/acked.$1"
+      number offset; echo "$number $1-$i" >>"$work/acked.$1"
       i=$((i + 1))
     elif [ "$1" = plain ]; then
       i=$((i + 1)); sleep 0.1
@@ -351,7 +353,7 @@ keep_committing() {
 keep_counting() {
   while [ ! -e "$work/stop" ]; do
     ask PUT "$kv/counter" -d x
-    if [ "$status" = 200 ]; then printf '%s' "$body" | jq -r .cas >>"$work/counted"; else sleep 0.1; fi
+    if [ "$status" = 200 ]; then number cas; echo "$number" >>"$work/counted"; else sleep 0.1; fi
   done
 }
 kill_and_start() {

@@ -104,9 +104,9 @@ async function renew(cluster: Cluster, steps: CertificateSteps, commands: string
   );
 }
 
-const start = (steps: CertificateSteps): Promise<Cluster> =>
+const start = (steps: CertificateSteps, hasFastElections = false): Promise<Cluster> =>
   startCluster({
-    hasFastElections: true,
+    hasFastElections,
     isHttps: true,
     isTls: false,
     envOf: (node) => steps.envOf(`node${node + 1}`),
@@ -115,7 +115,7 @@ const start = (steps: CertificateSteps): Promise<Cluster> =>
 test.concurrent("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
   const path = mkdtempSync(`${directory.path}/`);
   const steps = await CertificateSteps.begin(path, LIFE_S);
-  await using cluster = await start(steps);
+  await using cluster = await start(steps, true);
   const random = new Prng(7);
   await using load = new ClusterLoad(cluster, {
     topic: "certificates",

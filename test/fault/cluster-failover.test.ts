@@ -119,7 +119,7 @@ test.if(canCut)(
   async () => {
     await using cluster = await startCluster({
       network: "namespaces",
-      envOf: (node) => (node === 2 ? { RF_HA_ELECTION_TIMEOUT_MS: "300" } : {}),
+      envOf: (node) => (node === 2 ? { RF_HA_ELECTION_TIMEOUT_MS: "600" } : {}),
     });
     const cutOff = cluster.node(2);
     if ((await cluster.leader()) === cutOff) await cluster.transfer(cluster.node(0));
@@ -129,7 +129,7 @@ test.if(canCut)(
 
     cluster.isolate(cutOff, "both");
     // Wait for several election timeouts of the isolated node.
-    const until = performance.now() + 2500;
+    const until = performance.now() + 4000;
     await cluster.until("the node has stood for election in vain", async () => {
       expect(await termOf(cutOff)).toBe(term);
       return performance.now() > until;

@@ -21,8 +21,15 @@ export const CLUSTER_MS_MAX = 120_000;
 const ASK_MS_MAX = 5000;
 /** Number of log lines per node in a report. */
 const REPORT_LINES = 25;
-/** Election timeout of test clusters. It is long, so that a leader that a busy machine stalls stays the leader. */
-const ELECTION_TIMEOUT_MS = 2000;
+/**
+ * Default settings of test clusters. With the long election timeout, a leader that a busy machine stalls stays the leader. Fewer
+ * heartbeats and a smaller segment to preallocate save processor time.
+ */
+const PATIENT = {
+  RF_HA_ELECTION_TIMEOUT_MS: "2000",
+  RF_HA_HEARTBEAT_MS: "150",
+  RF_SEGMENT_BYTES: String(20 << 20),
+};
 
 export interface ClusterOptions {
   /** Number of nodes in the initial node list; default 3. */
@@ -35,7 +42,7 @@ export interface ClusterOptions {
   readonly isTls?: boolean;
   /** Whether clients use HTTPS. The caller configures the certificates. */
   readonly isHttps?: boolean;
-  /** Whether the nodes keep the short election timeout of production. The caller must then tolerate a new leader at any time. */
+  /** Whether the nodes keep the defaults of production, with its short election timeout. The caller must then tolerate a new leader at any time. */
   readonly hasFastElections?: boolean;
   /** Settings of all nodes. */
   readonly env?: Readonly<Record<string, string>>;
@@ -293,7 +300,8 @@ export class Cluster implements AsyncDisposable {
   async ready(nodes: readonly ClusterNode[] = this.running): Promise<void> {
     for (const node of nodes)
       await this.until(`${node.id} is ready`, async () => {
-        if (!node.isAlive) throw new Error(`${node.id} has ended`);
+        const ended = nodes.find(({ isAlive }) => !isAlive);
+        if (ended !== undefined) throw new Error(`${ended.id} has ended`);
         return await node.isReady();
       });
   }
@@ -461,7 +469,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
         RF_HA_NODES: listed.map(entry).join(","),
         RF_HA_NODE_ID: node.id,
         RF_HTTP_ADDR: new URL(node.url).host,
-        ...(!hasFastElections && { RF_HA_ELECTION_TIMEOUT_MS: String(ELECTION_TIMEOUT_MS) }),
+        ...(!hasFastElections && PATIENT),
         ...(isElsewhere && {
           RF_HA_SECRET: "what the nodes of a test know",
           RF_BEARER_TOKENS: NETWORK_TOKEN,

@@ -7,7 +7,9 @@ import { join } from "node:path";
 const ROOT = join(import.meta.dir, "../../..");
 const START_MS_MAX = 30_000;
 const EXIT_MS_MAX = 30_000;
-const POLL_MS = 10;
+/** The pause between two checks of a condition is a tenth of the time waited so far, within these limits. */
+const POLL_MS_MIN = 10;
+const POLL_MS_MAX = 100;
 // `NODE_LINES=1` prints the last log lines of every node.
 const { NODE_LINES } = process.env;
 const showsLines = NODE_LINES === "1";
@@ -199,12 +201,13 @@ export async function waitUntil<T>(
   ask: () => T | undefined | Promise<T | undefined>,
   boundMs = 60_000,
 ): Promise<T> {
-  const deadline = performance.now() + boundMs;
+  const startMs = performance.now();
   for (;;) {
     const answer = await ask();
     if (answer !== undefined && answer !== false) return answer;
-    if (performance.now() > deadline) throw new Error(`Waited ${boundMs} ms in vain until ${what}`);
-    await Bun.sleep(POLL_MS);
+    const waitedMs = performance.now() - startMs;
+    if (waitedMs > boundMs) throw new Error(`Waited ${boundMs} ms in vain until ${what}`);
+    await Bun.sleep(Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, waitedMs / 10)));
   }
 }
 

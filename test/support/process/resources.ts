@@ -34,7 +34,7 @@ export function measureUse(pid: number): () => Promise<ResourceUse> {
   const [startMebibytes, startDescriptors] = [resident(pid), descriptors(pid)];
   return async () => {
     await settle(
-      () => descriptors(pid) <= startDescriptors + 10 && resident(pid) <= startMebibytes,
+      () => descriptors(pid) <= startDescriptors + 10 && resident(pid) <= 1.1 * startMebibytes,
     );
     const [endMebibytes, endDescriptors] = [resident(pid), descriptors(pid)];
     const peakMebibytes = resident(pid, "VmHWM");

@@ -96,7 +96,10 @@ describe.if(hasTools("promtool"))("in Prometheus", () => {
         alert_rule_test: [{ eval_time: "3h", alertname: alert, exp_alerts }],
       }));
       const path = join(testDirectory(), "test.yml");
-      await Bun.write(path, JSON.stringify({ rule_files: [RULES], tests }));
+      await Bun.write(
+        path,
+        JSON.stringify({ rule_files: [RULES], evaluation_interval: "10m", tests }),
+      );
 
       const ran = Bun.spawnSync(["promtool", "test", "rules", path]);
 

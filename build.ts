@@ -95,8 +95,8 @@ export const liburingPath: string | undefined = path;`,
 
 /** The short hash of the commit being built. A container build has no git checkout and passes it in `AYDER_COMMIT`. */
 async function commit(): Promise<string> {
-  const { AYDER_COMMIT: told } = process.env;
-  if (told !== undefined && told !== "") return told;
+  const { AYDER_COMMIT: given } = process.env;
+  if (given !== undefined && given !== "") return given;
   const git = await $`git -C ${ROOT} rev-parse --short=12 HEAD`.nothrow().quiet();
   return git.exitCode === 0 ? git.text().trim() : "unknown";
 }

@@ -76,8 +76,9 @@ export class Transactions {
     const { idempotencyKey, produce, kv, expect } = transaction;
     if (idempotencyKey !== undefined) {
       this.#print(transaction);
-      const told = (detail: Uint8Array): void => note(decodeOutcome(detail));
-      if (this.#keys.isKnown(waiter, TRANSACTION_SCOPE, idempotencyKey, told)) return undefined;
+      const onDuplicate = (detail: Uint8Array): void => note(decodeOutcome(detail));
+      if (this.#keys.isKnown(waiter, TRANSACTION_SCOPE, idempotencyKey, onDuplicate))
+        return undefined;
     }
     keyValues.trim();
     const isGrowing = produce.length > 0 || kv.some(({ value }) => value !== undefined);

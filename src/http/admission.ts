@@ -128,7 +128,7 @@ class CountedPieces {
     this.#admission.release(this.#bytes);
   }
 
-  /** The whole body. From now on the caller must release its memory. */
+  /** Returns the complete request body. From now on the caller must release its memory. */
   held(): HeldBody {
     return { bytes: joined(this.#pieces, this.#bytes), reserved: this.#bytes };
   }

@@ -117,8 +117,8 @@ export class ErrorReplies {
   }
 
   #redirect(status: 307 | 308, body: object, location: string): Response {
-    const told = { ...body, retry_after: RETRY_AFTER_S, redirect: { status, location } };
-    return new Response(`${JSON.stringify(told)}\n`, {
+    const fields = { ...body, retry_after: RETRY_AFTER_S, redirect: { status, location } };
+    return new Response(`${JSON.stringify(fields)}\n`, {
       status,
       headers: {
         "content-type": "application/json",

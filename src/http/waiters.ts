@@ -23,7 +23,7 @@ export const WAITER_BITS = 28;
 // The id of a waiting write consists of its table slot and a generation, which changes when an abandoned slot is reused.
 const SLOT_BITS = 17;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
-const LIFE_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
+const GENERATION_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
 
 assert(limits.WAITERS_MAX <= SLOT_MASK, "Every slot must have a number");
 
@@ -71,7 +71,7 @@ export class Waiters implements ProduceSink {
   readonly #partitions: number[] = [];
   readonly #raftIndexes: number[] = [];
   readonly #duplicates: number[] = [];
-  readonly #lives: number[] = [];
+  readonly #generations: number[] = [];
   /** Slots whose client already has its reply, while the broker will still complete them. Oldest first. */
   readonly #abandoned = new Set<number>();
   #open = 0;
@@ -141,13 +141,13 @@ export class Waiters implements ProduceSink {
   #another(): number {
     const slot = this.#resolves.length;
     if (slot < this.waitersMax) {
-      this.#lives[slot] = 0;
+      this.#generations[slot] = 0;
       return slot;
     }
     const [oldest] = this.#abandoned;
     assert(oldest !== undefined, "Slots must be waiting, free or abandoned");
     this.#abandoned.delete(oldest);
-    this.#lives[oldest] = ((this.#lives[oldest] as number) + 1) & LIFE_MASK;
+    this.#generations[oldest] = ((this.#generations[oldest] as number) + 1) & GENERATION_MASK;
     return oldest;
   }
 
@@ -198,7 +198,7 @@ export class Waiters implements ProduceSink {
   taken(slot: number, traffic: TopicTraffic | undefined): number {
     this.#isTaken[slot] = true;
     this.#traffic[slot] = traffic;
-    return slot | ((this.#lives[slot] as number) << SLOT_BITS);
+    return slot | ((this.#generations[slot] as number) << SLOT_BITS);
   }
 
   /** Records when the broker copied a write, for the reply's timing fields. The write may be complete already. */
@@ -272,7 +272,7 @@ export class Waiters implements ProduceSink {
 
   /** Whether the completion belongs to the current generation of the slot. */
   #isOwed(slot: number, waiter: number): boolean {
-    if (waiter >>> SLOT_BITS !== this.#lives[slot]) return false;
+    if (waiter >>> SLOT_BITS !== this.#generations[slot]) return false;
     assert(this.#isTaken[slot] === true, `Slot ${slot} must be completed only once`);
     return true;
   }

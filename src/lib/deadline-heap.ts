@@ -1,5 +1,5 @@
 // Deadlines, soonest first: a binary heap in two typed arrays. Each deadline stores the address of the item that it belongs to,
-// such as a key that expires. The owner is told the position of every deadline, so that it can remove one at once.
+// such as a key that expires. The heap reports the position of every deadline to its owner, which can then remove one at once.
 
 /** A heap of deadlines, each with the address of its item. */
 export class DeadlineHeap {

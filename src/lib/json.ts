@@ -125,7 +125,7 @@ const TOKEN =
 const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
 const SPACE = /[\t\n\r ]*/y;
 
-/** Position at which a text stops being valid JSON; undefined when it is valid. Bun's own parser does not tell it. */
+/** Position at which a text stops being valid JSON; undefined when it is valid. Bun's own parser does not report it. */
 export function jsonErrorAt(text: string): number | undefined {
   const open: string[] = [];
   // The JSON token that may come next: a value, a key, a colon, or a comma or closing bracket.

@@ -36,10 +36,11 @@ export function configure(
  * configuration. A voter that does not know it would still need this node's vote, and could be refused: this node may have
  * entries that the voter lacks.
  */
-export function leaveIfTold(state: RaftState, owed: Owed): void {
-  const told = quorumIndex(state.configuration, (nodeId) => {
+export function leaveOnceCommitIsSent(state: RaftState, owed: Owed): void {
+  const sentCommitIndex = quorumIndex(state.configuration, (nodeId) => {
     const progress = state.progress.get(nodeId);
     return Math.min(progress?.sentCommitIndex ?? 0, (progress?.nextIndex ?? 1) - 1);
   });
-  if (told >= state.configurationIndex) becomeFollower(state, owed, state.term, undefined);
+  if (sentCommitIndex >= state.configurationIndex)
+    becomeFollower(state, owed, state.term, undefined);
 }

@@ -150,7 +150,7 @@ export function takeHeartbeatReply(state: RaftState, owed: Owed, reply: Heartbea
 }
 
 /**
- * Advances the commit index to the highest index that a majority has, and makes an append due to every follower. False if
+ * Advances the commit index to the highest index that a majority has, and schedules an append to every follower. False if
  * the commit index stays.
  */
 export function advanceCommit(state: RaftState, owed: Owed): boolean {

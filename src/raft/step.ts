@@ -4,7 +4,7 @@ import { assert, assertNever } from "../lib/assert.ts";
 import type { Configuration } from "./configuration.ts";
 import { countVotes, noteVote, stand, tick } from "./election.ts";
 import { answerPersisted } from "./following.ts";
-import { configure, leaveIfTold } from "./membership.ts";
+import { configure, leaveOnceCommitIsSent } from "./membership.ts";
 import type { RaftMessage } from "./messages.ts";
 import { askRead } from "./reads.ts";
 import { noteStateSaved, type Owed, type RaftReady } from "./ready.ts";
@@ -85,7 +85,7 @@ export function step(state: RaftState, input: RaftInput): RaftReady {
   const wasLeader = state.role === "leader";
   const commitIndex = state.commitIndex;
   take(state, owed, input);
-  if (state.isLeaving) leaveIfTold(state, owed);
+  if (state.isLeaving) leaveOnceCommitIsSent(state, owed);
   const isLeader = state.role === "leader";
   if (isLeader && !wasLeader) owed.becameLeader = true;
   if (wasLeader && !isLeader) owed.lostLeadership = true;

@@ -113,8 +113,8 @@ export class Inbox {
 
   /**
    * Whether the leader's entries continue a different history than this log, although index and term are the same. That happens
-   * when somebody has exchanged files of one of the two nodes. The leader was elected by a majority, so this node sets its own
-   * data aside.
+   * when an operator has replaced files of one of the two nodes. A majority has elected the leader, so this node moves its own
+   * data to `quarantine/`.
    */
   #contradicts({ prevIndex, prevTerm }: AppendMessage, bytes: Uint8Array, at: number): boolean {
     const { consensus, writes } = this.#to;

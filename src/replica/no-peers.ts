@@ -3,7 +3,7 @@
 import type { ClusterOptions } from "./options.ts";
 import type { PeerLink, Transport } from "./ports.ts";
 
-const NOBODY: PeerLink = {
+const NO_LINK: PeerLink = {
   isConnected: false,
   isDenied: false,
   hello: undefined,
@@ -28,7 +28,7 @@ export const noPeers = (): Transport => ({
   onWake: () => undefined,
   introduce: () => undefined,
   setPeers: () => undefined,
-  link: () => NOBODY,
+  link: () => NO_LINK,
   send: () => false,
   poll: () => [],
   close: () => Promise.resolve(),

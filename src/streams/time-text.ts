@@ -41,7 +41,7 @@ function zoneMs(zone: string | undefined): number | undefined {
 
 /** The time in a text, in milliseconds since 1970; undefined when there is none. Fractions of a millisecond are dropped. */
 export function timeInText(text: string): number | undefined {
-  // A quick check first, because most texts are not times.
+  // Most strings are not timestamps, so a cheap check rejects them before the regular expression runs.
   if (text.length > CHARS_MAX || !/^(?:\d|[A-Z][a-z]{2},)/.test(text)) return undefined;
   const match = ISO.exec(text) ?? BASIC.exec(text) ?? MAIL.exec(text) ?? ACCESS_LOG.exec(text);
   const parts = match?.groups;

@@ -116,8 +116,8 @@ export class QueueTable {
   }
 
   /**
-   * Whether a message that is not held any more was settled under this lease. True when this node does not know: a worker that
-   * has done its work must not be told otherwise.
+   * Whether a message that is no longer leased was settled under this lease. Returns true when this node does not know, so that
+   * a worker that repeats its request does not get an error for finished work.
    */
   wasSettledBy(queue: Queue, partition: number, offset: number, tag: number): boolean {
     return (this.#settlements.tagOf(queue.id, partition, offset) ?? tag) === tag;

@@ -210,7 +210,7 @@ export const ConsumeTopicReply = v.strictObject({
   messages: v.array(RecordReply),
   count,
   next_offsets: offsetsByPartition(
-    "The next offsets, by partition, as far as the committed offsets of the group do not tell them.",
+    "The read positions, by partition, that do not follow from the group's committed offsets. Pass them as `offsets` to continue without a commit.",
   ),
   commit: offsetsByPartition("The `offsets` to commit once the records are processed."),
   truncated: v.boolean(),

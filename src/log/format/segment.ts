@@ -1,5 +1,5 @@
 // The bytes of a segment: header, write frames, entries. docs/format.md describes the whole format. Zero is never a valid
-// first word, so that prepared space can be told from the log (hashicorp/raft-wal has the same rule).
+// first word, so that recovery can distinguish preallocated space from the log (hashicorp/raft-wal has the same rule).
 
 import { align8, getU64, isZero, putU64, viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";

@@ -45,7 +45,7 @@ export interface Identity {
 }
 
 /** The membership of a node that belongs to no cluster yet. */
-const NOBODY: Membership = {
+const NO_MEMBERS: Membership = {
   epoch: 0,
   voters: [],
   ...NO_JOINT_FIELDS,
@@ -105,7 +105,7 @@ function createIdentity(files: Files, options: IdentityOptions): Identity {
   }
   const { nodeId, startsAlone, randomId } = options;
   const incarnation = randomId();
-  const membership = startsAlone ? aloneAs(nodeId, incarnation) : NOBODY;
+  const membership = startsAlone ? aloneAs(nodeId, incarnation) : NO_MEMBERS;
   const hardState = { term: 0, vote: "", commitIndex: 0, configurationIndex: 0, membership };
   writeState(files, 1, hardState);
   replaceFile(files, MANIFEST_FILE, encodeChecked(EMPTY_MANIFEST));

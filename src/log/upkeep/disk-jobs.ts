@@ -1,4 +1,4 @@
-// Jobs that another thread runs for the log, and what has to happen after each.
+// Tracks the file jobs that the worker thread runs for the log, and calls the handler of each job when it completes.
 
 import { assert } from "../../lib/assert.ts";
 import type { Disk, DiskCompletion, FileError } from "../disk.ts";

@@ -59,15 +59,15 @@ async function run(nodes: number): Promise<void> {
   verdict.replaceChildren();
   find("findings", HTMLDivElement).replaceChildren();
   try {
-    let isTold = false;
+    let hasReport = false;
     for await (const line of lines("/api/proof", { nodes })) {
       const { step, report } = line as { readonly step?: Step; readonly report?: Report };
       if (step !== undefined) steps.append(showStep(step));
       if (report === undefined) continue;
-      isTold = true;
+      hasReport = true;
       showReport(report);
     }
-    if (!isTold) throw new Error("The crash test was interrupted");
+    if (!hasReport) throw new Error("The crash test was interrupted");
   } catch (error) {
     verdict.className = "is-bad";
     verdict.replaceChildren(make("strong", "No result"), wordsOf(error));

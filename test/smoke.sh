@@ -110,7 +110,7 @@ numbers() { jq -rn --argjson from "$1" --argjson to "$2" 'range($from; $to)'; }
 [ -z "$START" ] || start
 ready 'the node is ready'
 ask GET /health
-expect 'health says so' 200 '.ok == true'
+expect 'the health check succeeds' 200 '.ok == true'
 
 # All error replies have the same format.
 status=$(curl -sS -o "$work/main" -w '%{http_code}' "$BASE/broker/topics" 2>/dev/null) || status=000
@@ -123,14 +123,14 @@ post /broker/topics '{"name":'; refused 'bad JSON is refused' 400 invalid_json
 post /broker/topics '{}'; refused 'a missing name is refused' 400 missing_topic
 
 # Topics.
-topic order; expect 'a topic is made' 200 ".topic == \"$run.order\" and .partitions == 1"
-topic order; expect 'making it again is the same' 200 '.ok == true'
-post '/broker/topics?strict=1' "{\"name\":\"$run.order\",\"partitions\":2}"; refused 'another shape is a conflict, when asked strictly' 409 topic_exists
+topic order; expect 'a topic is created' 200 ".topic == \"$run.order\" and .partitions == 1"
+topic order; expect 'creating it again succeeds' 200 '.ok == true'
+post '/broker/topics?strict=1' "{\"name\":\"$run.order\",\"partitions\":2}"; refused 'with strict=1, another partition count is a conflict' 409 topic_exists
 topic wide 2; post /broker/topics "{\"name\":\"$run.wide\",\"partitions\":3}"; expect 'a topic gets more partitions' 200 '.partitions == 3'
 ask POST "/broker/topics/$run.wide/produce?partition=2" -d x; expect 'a partition that was added takes records' 200 '.partition == 2 and .offset == 0'
-ask POST "/broker/topics/$run.new/produce?partition=0" -d x; topics="$topics $run.new"; expect 'the first record makes its topic' 200 '.offset == 0 and .created'
-ask GET "/broker/consume/$run.order/reader/0?limit=x"; refused 'a limit that is no number is refused' 400 invalid_parameter
-ask GET "/broker/consume/$run.order/reader/7"; refused 'a partition that is not there is not found' 404 partition_not_found
+ask POST "/broker/topics/$run.new/produce?partition=0" -d x; topics="$topics $run.new"; expect 'the first record creates its topic' 200 '.offset == 0 and .created'
+ask GET "/broker/consume/$run.order/reader/0?limit=x"; refused 'a limit that is not a number is refused' 400 invalid_parameter
+ask GET "/broker/consume/$run.order/reader/7"; refused 'an unknown partition is not found' 404 partition_not_found
 
 # Order: records one by one, and a batch.
 half=$((RECORDS / 2)) i=0
@@ -147,7 +147,7 @@ same 'batch_id is not zero and never goes back' true \
   "$(jq -s 'map(.batch_id) | . == sort and .[0] > 0' "$work/replies")"
 last=$(jq -s '.[-1].batch_id' "$work/replies")
 if until_holds ".last_synced_batch_id >= $last" GET /admin/sealed/status; then passed=yes; else passed=no; fi
-result 'last_synced_batch_id has come to it' $passed "$body"
+result 'last_synced_batch_id reaches the last write' $passed "$body"
 numbers $half "$RECORDS" | sed 's/^/record /' >"$work/batch"
 ask POST "/broker/topics/$run.order/produce-ndjson?partition=0" --data-binary "@$work/batch"
 expect 'a batch has consecutive offsets' 200 ".first_offset == $half and .count == $((RECORDS - half)) and .synced == true"
@@ -171,11 +171,11 @@ expect 'bytes, keys and lines are kept' 200 \
 # An idempotency key prevents duplicates, even if the request is sent many times at once.
 topic keyed
 post "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=one" first
-expect 'a first write with a key is none' 200 '.offset == 0 and .duplicate == false'
+expect 'the first write with an idempotency key is no duplicate' 200 '.offset == 0 and .duplicate == false'
 post "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=one" first
 expect 'the same key is a duplicate with the same offset' 200 '.offset == 0 and .duplicate == true'
 post "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=one" other
-expect 'the same key for other bytes is a duplicate that says so' 200 '.offset == 0 and .duplicate and .differs'
+expect 'the same key with another value is a duplicate with differs' 200 '.offset == 0 and .duplicate and .differs'
 for i in 1 2 3 4 5 6 7 8; do
   (slot=same.$i; post "/broker/topics/$run.keyed/produce?partition=0&idempotency_key=two" second) &
   sent="${sent:-} $!"
@@ -201,7 +201,7 @@ same 'four writers: every write is acknowledged' '' "$(cat "$work/many.failed" 2
 read_all many "$work/read"
 same 'four writers: each record once' 100 "$(sort -u "$work/read" | wc -l | tr -d ' ')"
 same 'four writers: no gap' "$(numbers 0 100)" "$(cat "$work/read.offsets")"
-same 'four writers: each finds its own where it was told' "$(for writer in 1 2 3 4; do jq -r .offset "$work/many.replies.$writer"; done | sort -n)" "$(numbers 0 100)"
+same 'four writers: the acknowledged offsets are those of the records' "$(for writer in 1 2 3 4; do jq -r .offset "$work/many.replies.$writer"; done | sort -n)" "$(numbers 0 100)"
 for writer in 1 2 3 4; do grep "^$writer-" "$work/read"; done >"$work/by-writer"
 same 'four writers: each in its order' "$(for writer in 1 2 3 4; do numbers 0 25 | sed "s/^/$writer-/"; done)" "$(cat "$work/by-writer")"
 topic spread 4; sent=
@@ -214,12 +214,12 @@ same 'a key always goes to one partition' 1 "$(jq -s 'map(.partition) | unique |
 commit() { post /broker/commit "{\"topic\":\"$run.order\",\"group\":\"$1\",\"partition\":0,\"offset\":$2}"; }
 place() { ask GET "/broker/consume/$run.order/$1/0?limit=1&consistency=linearizable"; }
 place g; expect 'a new group begins at the first record' 200 '.committed_offset == null and .messages[0].offset == 0'
-commit g 9; expect 'a commit is taken' 200 '.ok == true'
-place g; expect 'the group goes on behind it' 200 '.committed_offset == 9 and .messages[0].offset == 10'
+commit g 9; expect 'a commit is accepted' 200 '.ok == true'
+place g; expect 'the group continues after its committed offset' 200 '.committed_offset == 9 and .messages[0].offset == 10'
 commit g 3; expect 'a commit that goes back is ignored, and says so' 200 '.ignored == true and .committed_offset == 9'
 place g; expect 'a commit never goes back' 200 '.committed_offset == 9'
-commit far "$RECORDS"; expect 'a commit past the end is one of the last record' 200 ".committed_offset == $((RECORDS - 1))"
-place other; expect 'another group has its own place' 200 '.committed_offset == null'
+commit far "$RECORDS"; expect 'a commit past the end commits the last record' 200 ".committed_offset == $((RECORDS - 1))"
+place other; expect 'another group has its own offset' 200 '.committed_offset == null'
 
 # Long poll and tail.
 topic live
@@ -238,39 +238,39 @@ kill $tail 2>/dev/null; wait $tail 2>/dev/null
 # Retention.
 post /broker/delete-before "{\"topic\":\"$run.order\",\"partition\":0,\"before_offset\":20}"
 expect 'delete-before counts what it removes' 200 '.deleted_count == 20 and .freed_bytes > 0'
-read_from order 0; expect 'and it is gone at once' 200 '.messages[0].offset == 20 and .messages[0].value == "record 20"'
+read_from order 0; expect 'deleted records are gone at once' 200 '.messages[0].offset == 20 and .messages[0].value == "record 20"'
 topic aged
 for value in old new; do post "/broker/topics/$run.aged/produce?partition=0" $value; done
-post /broker/retention "{\"topic\":\"$run.aged\",\"ttl_ms\":1000}"; expect 'a rule of age is taken' 200 '.ttl_applied == true'
+post /broker/retention "{\"topic\":\"$run.aged\",\"ttl_ms\":1000}"; expect 'retention by age is accepted' 200 '.ttl_applied == true'
 if until_holds '.count == 0 and .next_offset == 2' GET "/broker/consume/$run.aged/reader/0?offset=0"; then passed=yes; else passed=no; fi
-result 'old records go, the newest too' $passed "$body"
-post "/broker/topics/$run.aged/produce?partition=0" newer; expect 'and offsets go on' 200 '.offset == 2'
+result 'retention by age deletes all old records' $passed "$body"
+post "/broker/topics/$run.aged/produce?partition=0" newer; expect 'offsets continue after retention' 200 '.offset == 2'
 topic sized
 numbers 0 3000 | sed 's/$/ xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx/' >"$work/batch"
 for i in 1 2 3; do ask POST "/broker/topics/$run.sized/produce-ndjson?partition=0" --data-binary "@$work/batch"; done
-post /broker/retention "{\"topic\":\"$run.sized\",\"partition\":0,\"max_bytes\":400000}"; expect 'a rule of size is taken' 200 '.size_applied == true'
+post /broker/retention "{\"topic\":\"$run.sized\",\"partition\":0,\"max_bytes\":400000}"; expect 'retention by size is accepted' 200 '.size_applied == true'
 if until_holds '.messages[0].offset >= 3000' GET "/broker/consume/$run.sized/reader/0?offset=0&limit=1"; then passed=yes; else passed=no; fi
-result 'the oldest records go' $passed "$body"
+result 'retention by size deletes the oldest records' $passed "$body"
 
 # Keys and values.
 kv=/kv/$run
 post "$kv/a/b?cas=0" one; expect 'a new key has cas 1' 200 '.cas == 1 and .synced == true'
 post "$kv/a/b?cas=0" two; refused 'cas=0 is for a key without a value' 409 cas_mismatch '.expected == 0 and .current == 1'
-post "$kv/a/b?cas=1" two; expect 'the right cas is taken' 200 '.cas == 2'
+post "$kv/a/b?cas=1" two; expect 'a write with the current cas is accepted' 200 '.cas == 2'
 ask GET "$kv/a/b"; expect 'the value is there, in base64' 200 '.value == "dHdv" and .cas == 2'
 for i in 1 2 3 4 5 6 7 8; do (slot=cas.$i; post "$kv/a/b?cas=2" "$i") & sent="$sent $!"; done
 wait $sent
-same 'of eight with one cas one wins' '1 7' \
+same 'one of eight writes with the same cas succeeds' '1 7' \
   "$(cat "$work"/cas.[0-8] | jq -rs '"\(map(select(.ok)) | length) \(map(select(.error == "cas_mismatch")) | length)"')"
 post "$kv/short?ttl_ms=1500" x
-ask GET "$kv/short/meta"; expect 'a key that ends says when' 200 '.cas == 1 and .ttl_ms > 0 and .ttl_ms <= 1500'
+ask GET "$kv/short/meta"; expect 'a key with a TTL reports its remaining time' 200 '.cas == 1 and .ttl_ms > 0 and .ttl_ms <= 1500'
 if until_holds '.error == "not_found"' GET "$kv/short"; then passed=yes; else passed=no; fi
-result 'and is gone then' $passed "$body"
+result 'the key expires' $passed "$body"
 from=$(curl -sS -H "@$work/token" "$BASE/admin/sealed/status" | jq '.last_synced_batch_id + 1')
 curl -sSN --location-trusted -H "@$work/token" "$BASE$kv?watch=1&prefix=w&from=$from" >"$work/watch" 2>/dev/null &
 watch=$!
 post "$kv/w" 1; post "$kv/w" 2; ask DELETE "$kv/w"; expect 'a key is deleted' 200 '.deleted == true'
-ask GET "$kv/w"; refused 'and not found' 404 not_found
+ask GET "$kv/w"; refused 'a deleted key is not found' 404 not_found
 until_grep 'event: *deleted' "$work/watch"
 same 'a watch sees each change, in order' 'put put deleted' "$(sed -n 's/^event: *//p' "$work/watch" | tr '\n' ' ' | sed 's/ $//')"
 kill $watch 2>/dev/null; wait $watch 2>/dev/null
@@ -283,11 +283,11 @@ transaction="{\"idempotency_key\":\"$run\",\"expect\":[{\"topic\":\"$run.in\",\"
   \"produce\":[{\"topic\":\"$run.out\",\"partition\":0,\"value\":\"made\"}],\"commit\":[{\"topic\":\"$run.in\",\"group\":\"g\",\"partition\":0,\"offset\":2}],
   \"kv\":[{\"op\":\"put\",\"key\":\"$run/job\",\"value\":\"done\"}]}"
 post /broker/txn "$transaction"; expect 'a transaction does all its parts' 200 '.produced[0].offset == 0 and .kv[0].cas == 1 and .duplicate == false'
-post /broker/txn "$transaction"; expect 'its repetition does nothing' 200 '.produced[0].offset == 0 and .duplicate == true'
+post /broker/txn "$transaction"; expect 'a repeated transaction has no effect' 200 '.produced[0].offset == 0 and .duplicate == true'
 post /broker/txn "$(printf '%s' "$transaction" | sed "s/\"idempotency_key\":\"[^\"]*\",//")"
-expect 'one whose expectation fails is refused' 409 '.failed.expect == 0'
-read_from out 0; expect 'and leaves nothing behind' 200 '.count == 1 and .messages[0].value == "made"'
-ask GET "/broker/consume/$run.in/g/0?consistency=linearizable"; expect 'the group stands where it was put' 200 '.committed_offset == 2 and .count == 0'
+expect 'a transaction with a failed condition is refused' 409 '.failed.expect == 0'
+read_from out 0; expect 'a refused transaction has no effect' 200 '.count == 1 and .messages[0].value == "made"'
+ask GET "/broker/consume/$run.in/g/0?consistency=linearizable"; expect 'the transaction has committed the offset' 200 '.committed_offset == 2 and .count == 0'
 
 # Query and join, across formats.
 topic left; topic right
@@ -314,15 +314,15 @@ post /broker/query '{}'; refused 'a query without a source is refused' 400 missi
 # Rocket topics.
 topic rocket 1 ',"mode":"rocket"'
 post "/broker/topics/$run.rocket/produce?partition=0" quick
-expect 'a rocket record is nowhere but in memory, and says so' 200 \
+expect 'a rocket record is reported as not durable' 200 \
   '.batch_id == 0 and .durable == false and .sealed == false and .synced == null and .mode == "rocket"'
 rocket=$(printf '%s' "$body" | jq -r .offset)
-read_from rocket 0; expect 'and can be read' 200 '.messages[0].value == "quick"'
+read_from rocket 0; expect 'a rocket record can be read' 200 '.messages[0].value == "quick"'
 
 # Routes that describe the node itself.
 ask GET /openapi.json; expect 'the OpenAPI document is served' 200 '.paths["/broker/commit"].post'
 ask GET /metrics; result 'metrics are served' "$(grep -q '^# TYPE ' "$work/main" && echo yes)" "$status"
-ask GET /ha/membership; expect 'the membership is told' 200 '.membership.node_count >= 1'
+ask GET /ha/membership; expect 'the membership is served' 200 '.membership.node_count >= 1'
 
 # SIGKILL during writes. Writers with idempotency keys retry until they get a reply: each record exactly once, in order.
 # A writer without keys never retries: acknowledged records exist exactly once, the others at most once.
@@ -399,15 +399,15 @@ if [ -n "$START$RESTART" ]; then
   expect "kills: the commit of ${committed:-nothing} has not gone back" 200 "(.committed_offset // -1) >= ${committed:--1}"
   same 'kills: commits only went forward' "$(sort -n "$work/committed")" "$(cat "$work/committed")"
   same 'kills: cas only went forward, each once' "$(sort -nu "$work/counted")" "$(cat "$work/counted")"
-  read_from order 20; expect 'kills: older records and the floor are there' 200 ".messages[0].value == \"record 20\" and .next_offset == $RECORDS"
-  read_from order 0; expect 'kills: what was deleted stays so' 200 '.messages[0].offset == 20'
+  read_from order 20; expect 'kills: older records and the start offset remain' 200 ".messages[0].value == \"record 20\" and .next_offset == $RECORDS"
+  read_from order 0; expect 'kills: deleted records stay deleted' 200 '.messages[0].offset == 20'
   place g; expect 'kills: older commits are there' 200 '.committed_offset == 9'
   ask GET "$kv/a/b"; expect 'kills: older keys are there' 200 '.cas == 3'
-  ask GET "$kv/short"; refused 'kills: keys that ended stay so' 404 not_found
+  ask GET "$kv/short"; refused 'kills: expired keys stay expired' 404 not_found
   post /broker/txn "$transaction"; expect 'kills: an old transaction is still a duplicate' 200 '.duplicate == true'
   post "/broker/topics/$run.aged/produce?partition=0" newest
   if until_holds '.messages[0].offset == 3' GET "/broker/consume/$run.aged/reader/0?offset=0"; then passed=yes; else passed=no; fi
-  result 'kills: rules of age hold on' $passed "$body"
+  result 'kills: retention by age still applies' $passed "$body"
   post "/broker/topics/$run.rocket/produce?partition=0" again; expect 'kills: rocket offsets never go back' 200 ".offset > $rocket"
 fi
 

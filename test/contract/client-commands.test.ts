@@ -28,7 +28,7 @@ const linesOf = (text: string) =>
     .filter(Boolean)
     .map((line) => JSON.parse(line));
 
-test("records go from lines to lines, and a group gets each of them once", async () => {
+test("produce reads lines, consume prints lines, and a group gets each record once", async () => {
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
   const run = async (script: string) => {
     const { code, out, complaints } = await shell(node.url, script);
@@ -137,19 +137,22 @@ test("--curl prints a command with the same effect, and no secret", async () => 
   }
 }, 300_000);
 
-test.if(hasTools("script"))("people get tables, programs get JSON lines", async () => {
-  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
-  const onTerminal = (command: string) =>
-    shell(node.url, `script -qec ${JSON.stringify(`${words} ${command}`)} /dev/null`, {
-      NO_COLOR: "1",
-      TERM: "xterm",
-    });
+test.if(hasTools("script"))(
+  "commands print tables on a terminal, and JSON lines otherwise",
+  async () => {
+    await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+    const onTerminal = (command: string) =>
+      shell(node.url, `script -qec ${JSON.stringify(`${words} ${command}`)} /dev/null`, {
+        NO_COLOR: "1",
+        TERM: "xterm",
+      });
 
-  expect((await onTerminal("topics create t")).out).toContain("The topic t has 8 partitions");
-  expect((await onTerminal("topics")).out).toMatch(/TOPIC +PARTITIONS +RECORDS.*\r?\nt +8 +0 /);
-  expect((await onTerminal("status")).out).toMatch(/node1 +leader +yes/);
-  expect((await onTerminal("topics --json")).out).toStartWith('{"topic":"t"');
-});
+    expect((await onTerminal("topics create t")).out).toContain("The topic t has 8 partitions");
+    expect((await onTerminal("topics")).out).toMatch(/TOPIC +PARTITIONS +RECORDS.*\r?\nt +8 +0 /);
+    expect((await onTerminal("status")).out).toMatch(/node1 +leader +yes/);
+    expect((await onTerminal("topics --json")).out).toStartWith('{"topic":"t"');
+  },
+);
 
 test.each([
   ["topics show", "<topic> is missing"],

@@ -237,7 +237,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
     },
   );
 
-  test("a node that goes away is shown as away", async () => {
+  test("a node whose requests fail is shown as unreachable", async () => {
     await open({}, async (page) => {
       await enter(page);
       await page.getByText("leads 1 node").waitFor();
@@ -248,7 +248,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
     });
   });
 
-  test("a frozen node is shown as away until it continues", async () => {
+  test("a frozen node is shown as unreachable until it continues", async () => {
     await open({}, async (page) => {
       await enter(page);
       await page.getByText("leads 1 node").waitFor();

@@ -32,7 +32,7 @@ async function onTerminal(
 }
 
 test.if(hasTools("script", "curl"))(
-  "a terminal shows where the node is, and requests that work when they are pasted",
+  "on a terminal, a node prints its URL and example requests that work as pasted",
   async () => {
     const data = join(testDirectory(), "data");
     const replies: unknown[] = [];
@@ -59,7 +59,7 @@ test.if(hasTools("script", "curl"))(
 );
 
 test.if(hasTools("script"))(
-  "errors are for people there, too, unless they are to be JSON",
+  "on a terminal, errors are plain text unless the log format is JSON",
   async () => {
     const wrong = await onTerminal("--prot 1109");
     expect(wrong).toMatch(/^--prot: a flag: .*the nearest is --port\n/);

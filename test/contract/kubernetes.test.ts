@@ -53,7 +53,7 @@ export const part: ${part.kind} = ${JSON.stringify(part)};`,
   );
 });
 
-test("services select the nodes, and probes and services name ports that there are", () => {
+test("services select the nodes, and probes and services name existing ports", () => {
   const ports = container?.ports?.map(({ name }) => name);
   const probes = [container?.startupProbe, container?.livenessProbe, container?.readinessProbe];
 

@@ -105,7 +105,7 @@ async function readWhole(url: string): Promise<readonly string[]> {
 }
 
 test(
-  "a backup of a busy node holds what was acknowledged before; what is restored goes on and survives a kill",
+  "a backup of a busy node contains all acknowledged writes, and the restored node accepts writes and survives a kill",
   async () => {
     const { path, clean } = temporaryDirectory();
     await using node = await startNode({ dataDir: join(path, "source"), env: SMALL_SEGMENTS });
@@ -158,7 +158,7 @@ test(
 );
 
 test(
-  "a backup of a node that has given space back holds what it moved, and restores to an equal hash",
+  "a backup after reclaiming contains the archived records, and restores to the same state hash",
   async () => {
     const { path, clean } = temporaryDirectory();
     const env = { ...SMALL_SEGMENTS, RF_SEGMENTS_KEPT: "1" };
@@ -207,7 +207,7 @@ test(
 );
 
 test(
-  "a node that does not run is backed up by its directory, and one with a damaged record gives no backup",
+  "a stopped node is backed up from its directory, unless a record is damaged",
   async () => {
     const { path, clean } = temporaryDirectory();
     const dataDir = join(path, "source");
@@ -301,7 +301,7 @@ test(
 );
 
 test(
-  "a backup that is cut off or damaged is refused by name, and leaves nothing; so is a directory with something in it",
+  "a restore refuses a truncated or damaged backup and a directory that is not empty, and leaves no files",
   async () => {
     const { path, clean } = temporaryDirectory();
     const file = join(path, "whole");
@@ -364,7 +364,7 @@ test(
 );
 
 test(
-  "a reader that goes away in the middle costs nothing but its own backup",
+  "a client that disconnects during a backup aborts only that backup",
   async () => {
     const { path, clean } = temporaryDirectory();
     await using node = await startNode({ dataDir: path, env: SMALL_SEGMENTS });
@@ -394,7 +394,7 @@ test(
 );
 
 test(
-  "a cluster that lost everything but the backup of a follower comes back from it, node by node",
+  "a cluster that lost all disks is restored node by node from the backup of a follower",
   async () => {
     const { path, clean } = temporaryDirectory();
     await using cluster = await startCluster({ env: SMALL_SEGMENTS });
@@ -460,7 +460,7 @@ test(
 );
 
 test(
-  "a member that is cut off from its cluster gives no backup, unless it is asked for what it has",
+  "a partitioned member refuses a backup, unless it is asked with local consistency",
   async () => {
     const { path, clean } = temporaryDirectory();
     await using cluster = await startCluster({ env: SMALL_SEGMENTS, network: "namespaces" });
@@ -482,17 +482,17 @@ test(
     expect(refused.code, refused.text).toBe(1);
     expect(refused.text).toContain("no_quorum");
     expect(readdirSync(path)).toEqual(["follower.backup"]);
-    const told = await run("backup", follower.url, stale, "--consistency", "local", ...options);
-    expect(told.code, told.text).toBe(0);
+    const local = await run("backup", follower.url, stale, "--consistency", "local", ...options);
+    expect(local.code, local.text).toBe(0);
     const leader = await cluster.leader();
-    expect(told.json.applied_index).toBeLessThan((await leader.stateHash())?.index ?? 0);
+    expect(local.json.applied_index).toBeLessThan((await leader.stateHash())?.index ?? 0);
     clean();
   },
   TEST_MS_MAX,
 );
 
 test(
-  "killed in the middle, a node costs the backup, a backup its partial file and a restore its directory, and no more",
+  "killing the node, the backup or the restore halfway loses only the unfinished file or directory",
   async () => {
     const { path, clean } = temporaryDirectory();
     const dataDir = join(path, "source");

@@ -11,8 +11,8 @@ import { type Cluster, type ClusterNode, startCluster } from "../support/process
 import { headersOf } from "../support/process/node-client.ts";
 
 const { CERTIFICATE_S = "45", RENEWALS = "2" } = process.env;
-const LIFE_S = Number(CERTIFICATE_S);
-setDefaultTimeout(120_000 + Number(RENEWALS) * (LIFE_S + 20) * 1000);
+const VALID_S = Number(CERTIFICATE_S);
+setDefaultTimeout(120_000 + Number(RENEWALS) * (VALID_S + 20) * 1000);
 /** Longest election on a busy machine. */
 const ELECTION_MS_MAX = 8000;
 const ATTEMPT_MS_MAX = 2000;
@@ -114,7 +114,7 @@ const start = (steps: CertificateSteps, hasFastElections = false): Promise<Clust
 
 test.concurrent("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
   const path = mkdtempSync(`${directory.path}/`);
-  const steps = await CertificateSteps.begin(path, LIFE_S);
+  const steps = await CertificateSteps.begin(path, VALID_S);
   await using cluster = await start(steps, true);
   const random = new Prng(7);
   await using load = new ClusterLoad(cluster, {
@@ -132,7 +132,7 @@ test.concurrent("renewing certificates and their authority under load delays no 
   };
 
   for (let renewal = 0; renewal < Number(RENEWALS); renewal++) {
-    const endMs = Date.now() + LIFE_S * 1000;
+    const endMs = Date.now() + VALID_S * 1000;
     load.start();
     if (renewal % 2 === 0)
       for (const commands of steps.commandsOf("Renew certificates"))
@@ -153,7 +153,7 @@ test.concurrent("renewing certificates and their authority under load delays no 
     await cluster.ready();
     await load.more(10);
     await load.stop();
-    const halfMs = endMs - (LIFE_S * 1000) / 2;
+    const halfMs = endMs - (VALID_S * 1000) / 2;
     await Bun.sleep(new Date(halfMs));
   }
 
@@ -177,8 +177,8 @@ test.concurrent.each(["Renew certificates", "Renew expired certificates"])(
   "nodes with expired certificates connect again after the commands of '%s', without a restart",
   async (heading) => {
     const path = mkdtempSync(`${directory.path}/`);
-    const steps = await CertificateSteps.begin(path, LIFE_S);
-    const endMs = Date.now() + LIFE_S * 1000;
+    const steps = await CertificateSteps.begin(path, VALID_S);
+    const endMs = Date.now() + VALID_S * 1000;
     await using cluster = await start(steps);
     await Bun.sleep(new Date(endMs));
     for (const node of await cluster.followers()) {

@@ -12,7 +12,7 @@ import { call, createTopic } from "../support/process/node-client.ts";
 const { INPUTS = "150", KILLS = "4", TXN_SEED = "1" } = process.env;
 const SCRIPT = join(import.meta.dir, "../../docs/examples/exactly-once.sh");
 /** Longest time between two kills. */
-const LIFE_MS_MAX = 400;
+const LIFETIME_MS_MAX = 400;
 const BOUND_MS = 300_000;
 setDefaultTimeout(BOUND_MS + 60_000);
 
@@ -55,7 +55,7 @@ test.if(hasTools("bash", "curl", "jq"))(
           expect(reply.status).toBe(200);
           produced += lines.length;
         }
-        await Bun.sleep(20 + prng.below(LIFE_MS_MAX));
+        await Bun.sleep(20 + prng.below(LIFETIME_MS_MAX));
         if (prng.chance(0.5)) {
           running.kill("SIGKILL");
           await running.exited;

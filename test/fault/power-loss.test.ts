@@ -76,10 +76,10 @@ test.skipIf(!hasPowerCuts)(
     const begun = performance.now();
     const total = { acknowledged: 0, flushes: 0, lostWrites: 0, lostBytes: 0 };
     for (let left = ROUNDS; left > 0; left -= ROUNDS_PER_DISK) {
-      const life = await lifetime(Math.min(left, ROUNDS_PER_DISK), random, program);
-      expect(life.faults, `seed ${POWER_SEED}, ${left} rounds before the end`).toEqual([]);
+      const outcome = await lifetime(Math.min(left, ROUNDS_PER_DISK), random, program);
+      expect(outcome.faults, `seed ${POWER_SEED}, ${left} rounds before the end`).toEqual([]);
       for (const name of ["acknowledged", "flushes", "lostWrites", "lostBytes"] as const)
-        total[name] += life[name];
+        total[name] += outcome[name];
       console.log(`${ROUNDS - left} rounds and more: ${JSON.stringify(total)}`);
     }
     const seconds = ((performance.now() - begun) / 1000).toFixed(0);

@@ -94,7 +94,7 @@ test(
 );
 
 test(
-  "a node that acknowledges before it writes is found out, each time",
+  "ayder prove detects a node that acknowledges before it writes",
   async () => {
     for (let round = 0; round < Number(PROOFS); round++) {
       const { code, left, report } = await proof(["--binary", `${BUN} ${PLANTED}`]);
@@ -110,7 +110,7 @@ test(
 );
 
 test(
-  "a leader that acknowledges what nobody else has is found out, each time",
+  "ayder prove detects a leader that acknowledges unreplicated writes",
   async () => {
     for (let round = 0; round < Number(PROOFS); round++) {
       const { code, left, report } = await proof([
@@ -128,7 +128,7 @@ test(
 );
 
 test(
-  "a program that is no node is an answer, not a wait",
+  "ayder prove fails at once if --binary is not a node",
   async () => {
     const { code, left, report } = await proof(["--binary", "/bin/false"]);
 
@@ -140,7 +140,7 @@ test(
 );
 
 test(
-  "a proof that is interrupted leaves no process and no directory, and one that is killed no process",
+  "ayder prove leaves no process behind when it is killed, and no directory either when it is interrupted",
   async () => {
     for (const signal of ["SIGINT", "SIGTERM", "SIGKILL"] as const) {
       const { path, clean } = temporaryDirectory();
@@ -164,7 +164,7 @@ test(
 );
 
 test(
-  "--keep leaves the directory, with what the node had",
+  "--keep leaves the data directory of the node",
   async () => {
     const { path, clean } = temporaryDirectory();
     const child = start(["--keep"], path);

@@ -99,9 +99,9 @@ for (const { name, act, lost } of damages)
     expect(refused.fatal?.reason).toBe(lost === 0 ? "data_unusable" : "log_corrupt");
     const names = readdirSync(dataDir).sort();
 
-    const told = await runCommand(["repair", dataDir]);
-    expect(told.code).toBe(3);
-    expect(told.output).toContain("--accept-loss");
+    const report = await runCommand(["repair", dataDir]);
+    expect(report.code).toBe(3);
+    expect(report.output).toContain("--accept-loss");
     expect(readdirSync(dataDir).sort()).toEqual(names);
     expect((await runCommand(["repair", dataDir, "--accept-loss"])).code).toBe(0);
 

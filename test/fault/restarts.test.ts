@@ -100,7 +100,7 @@ test("a single node accepts requests as soon as it listens", async () => {
   }
 });
 
-test("what clients were told of groups, keys and headers holds after a SIGKILL", async () => {
+test("acknowledged changes of groups and keys, and the headers of records, survive a SIGKILL", async () => {
   const dataDir = testDirectory();
   const send = async (url: string, method: string, path: string, body?: object | string) => {
     const reply = await fetch(`${url}${path}`, {

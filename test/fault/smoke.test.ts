@@ -35,7 +35,7 @@ async function smoke(
 
 describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test.if(isLongRun)(
-    "is green on a node, also the second time on the same",
+    "passes twice on the same node",
     async () => {
       const { path: dataDir, clean } = temporaryDirectory();
       await using node = await startNode({ dataDir });
@@ -54,7 +54,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   );
 
   test(
-    `is green on a node that it kills ${SMOKE_ROUNDS} times in the middle of writes`,
+    `passes on a node that it kills ${SMOKE_ROUNDS} times in the middle of writes`,
     async () => {
       const { path: dataDir, clean } = temporaryDirectory();
       const [port] = freePorts("127.0.0.1", 1);
@@ -76,7 +76,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   );
 
   test(
-    "is green on a follower of a cluster whose leader is killed in the middle of writes",
+    "passes on a follower of a cluster whose leader is killed in the middle of writes",
     async () => {
       // Before the kill, the script does not retry failed writes. A busy machine must not cause an election in that phase.
       await using cluster = await startCluster({ env: { RF_HA_ELECTION_TIMEOUT_MS: "3000" } });
@@ -117,7 +117,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   };
 
   test.if(isLongRun)(
-    "fails on a node that drops a record and that comes back from a kill with nothing",
+    "fails on a node that drops a record and that loses all data in a kill",
     async () => {
       const { path, clean } = temporaryDirectory();
       const [port] = freePorts("127.0.0.1", 1);

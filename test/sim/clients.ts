@@ -114,7 +114,7 @@ export class Clients {
     return {
       id,
       contentId: id,
-      life: node.life,
+      startNumber: node.startNumber,
       topicId: topic.id,
       asked,
       key,
@@ -145,7 +145,7 @@ export class Clients {
       ...request,
       ownersBefore: this.#shadow.owners(request),
       id: this.#shadow.writes.length + 1,
-      life: node.life,
+      startNumber: node.startNumber,
       openedMs: node.busySinceMs,
       sentMs: this.#world.now,
       fate: "pending",
@@ -177,7 +177,7 @@ export class Clients {
     claim(write !== undefined, `Waiter ${writeId} is nobody`);
     trace.event("refused", `write ${writeId} ${refusal.code}`);
     refused(shadow, write, refusal, {
-      life: node.life,
+      startNumber: node.startNumber,
       now: this.#world.now,
       isReady: node.replica.isReady,
       mayBeFull: this.#world.mayBeFull,

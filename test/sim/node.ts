@@ -13,18 +13,18 @@ import type { Plan } from "./plan.ts";
 
 /** Options for one start of the simulated node. */
 export interface NodeOptions {
-  readonly life: number;
+  readonly startNumber: number;
   readonly plan: Plan;
   readonly disk: SimDisk;
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly onProduced: (life: number, waiter: number, outcome: Produced) => void;
-  readonly onRefused: (life: number, waiter: number, refusal: Refusal) => void;
+  readonly onProduced: (startNumber: number, waiter: number, outcome: Produced) => void;
+  readonly onRefused: (startNumber: number, waiter: number, refusal: Refusal) => void;
 }
 
 /** One run of a simulated node, from its start until it stops or crashes. */
 export class Node {
-  readonly life: number;
+  readonly startNumber: number;
   readonly disk: SimDisk;
   readonly replica: Replica;
   readonly broker: Broker;
@@ -39,11 +39,11 @@ export class Node {
 
   /** Starts the node. Throws the errors of the recovery. */
   constructor(options: NodeOptions) {
-    const { life, plan, disk, prng, onProduced, onRefused } = options;
-    this.life = life;
+    const { startNumber, plan, disk, prng, onProduced, onRefused } = options;
+    this.startNumber = startNumber;
     this.disk = disk;
-    this.settings = plan.settings[life % plan.settings.length] as Plan["settings"][number];
-    const segmentBytes = plan.segmentSizes[life % plan.segmentSizes.length] as number;
+    this.settings = plan.settings[startNumber % plan.settings.length] as Plan["settings"][number];
+    const segmentBytes = plan.segmentSizes[startNumber % plan.segmentSizes.length] as number;
     const node = new ProductionNode({
       nodeId: "node1",
       disk,
@@ -53,7 +53,7 @@ export class Node {
       sink: {
         submittedMs: 0,
         produced: (waiter, firstOffset, count, partition, raftIndex, synced, duplicate) =>
-          onProduced(life, waiter, {
+          onProduced(startNumber, waiter, {
             firstOffset,
             count,
             partition,
@@ -61,7 +61,7 @@ export class Node {
             synced,
             duplicate,
           }),
-        refused: (waiter, refusal) => onRefused(life, waiter, refusal),
+        refused: (waiter, refusal) => onRefused(startNumber, waiter, refusal),
       },
       requestTurn: () => {
         this.isTurnRequested = true;

@@ -19,7 +19,7 @@ export function acknowledged(
   shadow: Shadow,
   write: Write,
   outcome: Produced,
-  at: { readonly life: number; readonly now: number },
+  at: { readonly startNumber: number; readonly now: number },
 ): void {
   const { firstOffset, count, partition, raftIndex, synced, duplicate } = outcome;
   claim(write.fate === "pending", `Write ${write.id} was answered twice, or by a dead node`);
@@ -40,7 +40,8 @@ export function acknowledged(
     claim(
       owners.every(
         (other) =>
-          other.keyedOrdinal >= owner.keyedOrdinal || shadow.mayHaveExpired(other, at.life, at.now),
+          other.keyedOrdinal >= owner.keyedOrdinal ||
+          shadow.mayHaveExpired(other, at.startNumber, at.now),
       ),
       `Write ${write.id} is called a duplicate of ${owner.id}, which is not the first`,
     );
@@ -61,7 +62,7 @@ export function acknowledged(
     `Write ${write.id} has duplicate ${duplicate}`,
   );
   claim(
-    owners.every((owner) => shadow.mayHaveExpired(owner, at.life, at.now)),
+    owners.every((owner) => shadow.mayHaveExpired(owner, at.startNumber, at.now)),
     `Key ${write.idempotencyKey} of write ${write.id} yields a second record at ${partition}/${firstOffset}: write ${owners[0]?.id} had it`,
   );
   claim(write.asked < 0 || write.asked === partition, `Write ${write.id} went to ${partition}`);
@@ -80,7 +81,7 @@ export function acknowledged(
 
 /** The state of the simulation that is needed to decide whether an error reply to a produce request is justified. */
 export interface RefusalContext {
-  readonly life: number;
+  readonly startNumber: number;
   readonly now: number;
   readonly isReady: boolean;
   readonly mayBeFull: boolean;
@@ -101,7 +102,7 @@ export function refused(
   const isDuplicate = shadow.owners(write).some(
     (owner) =>
       // Count only earlier requests: this reply may arrive after a later request has used the key.
-      owner.id < write.id && !shadow.mayHaveExpired(owner, context.life, context.now),
+      owner.id < write.id && !shadow.mayHaveExpired(owner, context.startNumber, context.now),
   );
   switch (refusal.code) {
     case "offset_mismatch": {

@@ -12,7 +12,7 @@ export interface SeedResult {
   readonly hash: number;
   readonly steps: number;
   readonly writes: number;
-  readonly lives: number;
+  readonly starts: number;
   readonly lines: readonly string[];
 }
 
@@ -35,7 +35,7 @@ export function runSeed(
     hash: world.trace.hash,
     steps: world.trace.step,
     writes: world.shadow.writes.length,
-    lives: world.trace.life,
+    starts: world.trace.startNumber,
     lines: world.trace.lines,
   };
 }

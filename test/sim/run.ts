@@ -76,7 +76,7 @@ function one(seed: number): number {
   if (values.trace) console.log(result.lines.join("\n"));
   if (result.failure !== undefined) return report(result, !values.trace);
   console.log(
-    `seed ${seed}: well, ${result.steps} steps, ${result.lives} lives, ${result.writes} writes, trace ${result.hash.toString(16)}`,
+    `seed ${seed}: passed, ${result.steps} steps, ${result.starts} starts, ${result.writes} writes, trace ${result.hash.toString(16)}`,
   );
   return 0;
 }
@@ -94,13 +94,13 @@ function many(): number {
   let shownMs = startedMs;
   let steps = 0;
   let writes = 0;
-  let lives = 0;
+  let starts = 0;
   const failed: number[] = [];
   for (let done = 1; done <= count; done++) {
     const result = run(from + done - 1, false);
     steps += result.steps;
     writes += result.writes;
-    lives += result.lives;
+    starts += result.starts;
     if (result.failure !== undefined) {
       if (!values.keepgoing) return report(run(result.seed, true), true);
       failed.push(result.seed);
@@ -111,7 +111,7 @@ function many(): number {
     shownMs = nowMs;
     const rate = (done * 1000) / (nowMs - startedMs);
     console.log(
-      `${done}/${count} seeds to ${result.seed}, ${rate.toFixed(1)}/s, ${steps} steps, ${lives} lives, ${writes} writes, ${failed.length} failed`,
+      `${done}/${count} seeds to ${result.seed}, ${rate.toFixed(1)}/s, ${steps} steps, ${starts} starts, ${writes} writes, ${failed.length} failed`,
     );
   }
   return failed.length === 0 ? 0 : 1;

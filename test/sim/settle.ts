@@ -306,7 +306,7 @@ function settleKeys(node: Node, shadow: Shadow): void {
     for (const owner of shadow.owners(write)) {
       if (!keys.find(write.topicId, key, found, owner.partition)) {
         const isOver =
-          shadow.mayHaveExpired(owner, node.life, Number.MAX_SAFE_INTEGER) ||
+          shadow.mayHaveExpired(owner, node.startNumber, Number.MAX_SAFE_INTEGER) ||
           shadow.keyedCount - owner.keyedOrdinal >= node.settings.idempotencyKeysMax / 3;
         claim(isOver, `Key ${write.idempotencyKey} of write ${owner.id} is forgotten`);
         continue;
@@ -314,7 +314,7 @@ function settleKeys(node: Node, shadow: Shadow): void {
       // A key that may have expired can exist twice until the next key removes the first one.
       claim(
         found.firstOffset === owner.firstOffset ||
-          shadow.mayHaveExpired(owner, node.life, Number.MAX_SAFE_INTEGER),
+          shadow.mayHaveExpired(owner, node.startNumber, Number.MAX_SAFE_INTEGER),
         `Key ${write.idempotencyKey} stands for ${found.partition}/${found.firstOffset}, not for ${owner.partition}/${owner.firstOffset}`,
       );
     }

@@ -19,7 +19,7 @@ export interface Write {
   /** The id of the write with the same content: this write, or the one that it repeats. */
   readonly contentId: number;
   /** How often the node had started when the write was sent. */
-  readonly life: number;
+  readonly startNumber: number;
   readonly topicId: number;
   /** Requested partition, or -1 to let the node choose. */
   readonly asked: number;
@@ -178,12 +178,13 @@ export class Shadow {
   }
 
   /** Whether the node may have forgotten an idempotency key. */
-  mayHaveExpired(owner: Write, life: number, now: number): boolean {
+  mayHaveExpired(owner: Write, startNumber: number, now: number): boolean {
     // The node rewrites idempotency keys of quiet topics to keep them, which can evict other keys early.
     if (this.keyedCount - owner.keyedOrdinal >= this.keysMaxMin / 3) return true;
     if (this.ttlMsMin > 1e12) return false;
     return (
-      (this.clockJumps && owner.life !== life) || 2 * (now - owner.openedMs) + 100 >= this.ttlMsMin
+      (this.clockJumps && owner.startNumber !== startNumber) ||
+      2 * (now - owner.openedMs) + 100 >= this.ttlMsMin
     );
   }
 

@@ -9,7 +9,7 @@ export class Trace {
   hash = 0;
   step = 0;
   now = 0;
-  life = 0;
+  startNumber = 0;
   readonly #isKept: boolean;
 
   /** @param isKept Whether to keep all lines, or only their hash. */
@@ -18,7 +18,7 @@ export class Trace {
   }
 
   event(name: string, details = ""): void {
-    const line = `${String(this.step).padStart(5)} ${String(this.now).padStart(8)} ${String(this.life).padStart(3)} ${name.padEnd(12)} ${details}`;
+    const line = `${String(this.step).padStart(5)} ${String(this.now).padStart(8)} ${String(this.startNumber).padStart(3)} ${name.padEnd(12)} ${details}`;
     this.hash = crc32(encodeText(line), this.hash);
     if (this.#isKept) this.lines.push(line);
   }

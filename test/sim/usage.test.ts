@@ -26,7 +26,7 @@ describe("everyday load", () => {
     }
   });
 
-  test("is the same when a seed is lived through twice", () => {
+  test("is the same when a seed runs twice", () => {
     for (const seed of [1, 2, 3]) expect(runUsageSeed(seed).hash).toBe(runUsageSeed(seed).hash);
   });
 });

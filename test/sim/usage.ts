@@ -89,7 +89,7 @@ class Usage {
   readonly trace: Trace;
   node: SimNode;
   acts = 0;
-  lives = 1;
+  starts = 1;
   readonly #prng: Prng;
   readonly #options: SimNodeOptions;
   readonly #workloads: readonly Workload[];
@@ -279,7 +279,7 @@ class Usage {
     this.node.rest();
     this.trace.event("restart");
     this.node = this.node.restarted(this.#options);
-    this.lives += 1;
+    this.starts += 1;
     this.#watch();
     claim(
       this.node.replica.kv.liveCount <= liveCount,
@@ -405,6 +405,6 @@ export function runUsageSeed(
   } finally {
     plant(undefined);
   }
-  const { trace, acts: writes, lives } = usage;
-  return { seed, failure, hash: trace.hash, steps: trace.step, writes, lives, lines: trace.lines };
+  const { trace, acts: writes, starts } = usage;
+  return { seed, failure, hash: trace.hash, steps: trace.step, writes, starts, lines: trace.lines };
 }

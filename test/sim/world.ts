@@ -44,7 +44,7 @@ export class World {
   readonly #clients: Clients;
   readonly #faults: Faults;
   readonly #nodePrng: Prng;
-  #life = 0;
+  #startNumber = 0;
   #nextTickMs = TICK_MS;
   #nextCompactionMs = COMPACTION_MS;
   #marks = newWatermarks();
@@ -192,13 +192,13 @@ export class World {
 
   /** Starts a node on the current disk. The start may fail and be repeated. */
   start(): void {
-    this.#life += 1;
-    this.trace.life = this.#life;
+    this.#startNumber += 1;
+    this.trace.startNumber = this.#startNumber;
     this.trace.event("start", this.disk.files.list().sort().join(" "));
     const startedMs = this.now - this.scheduler.below(1000);
     try {
       this.node = new Node({
-        life: this.#life,
+        startNumber: this.#startNumber,
         plan: this.plan,
         disk: this.disk,
         clock: {
@@ -206,17 +206,20 @@ export class World {
           monotonicMs: () => this.now - startedMs,
         },
         prng: this.#nodePrng,
-        onProduced: (life, waiter, outcome) => {
+        onProduced: (startNumber, waiter, outcome) => {
           const { node } = this;
           const write = this.shadow.writes[waiter - 1];
-          claim(node?.life === life && write !== undefined, `A dead node answers ${waiter}`);
+          claim(
+            node?.startNumber === startNumber && write !== undefined,
+            `A dead node answers ${waiter}`,
+          );
           node.inFlight -= 1;
           this.trace.event("produced", `write ${waiter} ${JSON.stringify(outcome)}`);
-          acknowledged(this.shadow, write, outcome, { life, now: this.now });
+          acknowledged(this.shadow, write, outcome, { startNumber, now: this.now });
         },
-        onRefused: (life, waiter, refusal) => {
+        onRefused: (startNumber, waiter, refusal) => {
           const { node } = this;
-          claim(node?.life === life, `A dead node refuses ${waiter}`);
+          claim(node?.startNumber === startNumber, `A dead node refuses ${waiter}`);
           node.inFlight -= 1;
           this.#clients.refused(node, waiter, refusal);
         },
@@ -336,7 +339,8 @@ export class World {
       if (node?.isSettled !== true || node.replica.log.isFull) continue;
       if (node.inFlight > 0) continue;
       const last = this.shadow.writes.at(-1);
-      isWritten = last?.life === node.life && last.fate === "stored" && last.id > before;
+      isWritten =
+        last?.startNumber === node.startNumber && last.fate === "stored" && last.id > before;
       if (isWritten) break;
       this.#clients.act(node);
     }

@@ -287,7 +287,7 @@ export function transportSuite(name: string, make: () => Promise<TransportWorld>
 
     test("a restarted node is connected again and does not receive earlier messages", async () => {
       const [one, other] = await pair();
-      send(one, "other", "bulk", "old life");
+      send(one, "other", "bulk", "before the restart");
       await world.until(() => other.messages.length === 1);
 
       await other.transport.close();
@@ -298,10 +298,10 @@ export function transportSuite(name: string, make: () => Promise<TransportWorld>
       const again = listen("other");
       again.transport.setPeers(addresses("one"));
       await world.until(() => isLinked(one, again));
-      send(one, "other", "bulk", "new life");
+      send(one, "other", "bulk", "after the restart");
       await world.until(() => again.messages.length === 1);
 
-      expect(again.texts).toEqual(["new life"]);
+      expect(again.texts).toEqual(["after the restart"]);
       expect(again.kinds("one")).toEqual(["connected", "message"]);
       expect(one.kinds("other")).toEqual(["connected", "disconnected", "connected"]);
     });

@@ -137,8 +137,8 @@ function expectTwin(state: KvState, twin: Twin): void {
     expect(namespace.floor).toBe(floor);
     expect(namespace.live).toBe(live.length);
     for (const [key, { cas, value, hasExpired }] of keys) {
-      const isTold = hasExpired && cas > floor;
-      expect(state.hasExpired(namespace, encodeText(key))).toBe(isTold);
+      const isReported = hasExpired && cas > floor;
+      expect(state.hasExpired(namespace, encodeText(key))).toBe(isReported);
       const view = state.view(namespace, encodeText(key));
       expect(view.isLive).toBe(value !== undefined);
       expect(view.cas).toBe(value === undefined ? Math.max(cas, floor) : cas);
@@ -167,11 +167,11 @@ test("keys have the latest state, whether loaded from entries, deltas or merged 
         const twin = new Twin();
         const state = new KvState();
         const applier = new Applier(new TopicsState(), state, 0);
-        for (const wish of steps) {
-          if (wish.kind === "sweep") state.sweep(2 + wish.size);
-          const entry = twin.entry(wish);
+        for (const step of steps) {
+          if (step.kind === "sweep") state.sweep(2 + step.size);
+          const entry = twin.entry(step);
           if (entry !== undefined) log.segment.write([entry]);
-          if (wish.isLast) log.endSegment(applier);
+          if (step.isLast) log.endSegment(applier);
         }
         log.endSegment(applier);
         expectTwin(state, twin);
@@ -199,8 +199,8 @@ test("expired keys are returned once each, earliest first", () => {
       const state = new KvState();
       const applier = new Applier(new TopicsState(), state, 0);
       const log = new DerivedLog(FILE_BYTES);
-      for (const wish of steps) {
-        const entry = twin.entry(wish);
+      for (const step of steps) {
+        const entry = twin.entry(step);
         if (entry !== undefined) log.segment.write([entry]);
       }
       log.endSegment(applier);

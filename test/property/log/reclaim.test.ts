@@ -97,21 +97,21 @@ describe("what is alive", () => {
                 });
               }
           };
-          for (const [id, wish] of steps.entries()) {
-            const topic = topics["topic" in wish ? wish.topic : 0] as TwinTopic;
-            const partition = topic.partitions["partition" in wish ? wish.partition : 0];
+          for (const [id, step] of steps.entries()) {
+            const topic = topics["topic" in step ? step.topic : 0] as TwinTopic;
+            const partition = topic.partitions["partition" in step ? step.partition : 0];
             if (partition === undefined) continue;
-            switch (wish.kind) {
+            switch (step.kind) {
               case "produce": {
-                const { count } = wish;
-                const each = Math.floor(wish.bytes / count);
+                const { count } = step;
+                const each = Math.floor(step.bytes / count);
                 const body = contentOf(id, each * count);
                 const ranges = Int32Array.from(
                   { length: 2 * count },
                   (_, i) => ((i + 1) >> 1) * each,
                 );
                 node.outcome(
-                  node.send(topic.id, body, { partition: wish.partition, count, ranges }),
+                  node.send(topic.id, body, { partition: step.partition, count, ranges }),
                 );
                 for (let i = 0; i < count; i++)
                   partition.records.push(body.slice(i * each, (i + 1) * each));
@@ -119,10 +119,10 @@ describe("what is alive", () => {
               }
               case "raise": {
                 const { records, floor } = partition;
-                const beforeOffset = floor + Math.floor((records.length - floor) * wish.share);
+                const beforeOffset = floor + Math.floor((records.length - floor) * step.share);
                 const request = {
                   topic: names.get(topic.id) ?? "",
-                  partition: wish.partition,
+                  partition: step.partition,
                   beforeOffset,
                 };
                 const { freedBytes } = node.good(node.broker.deleteBefore(request));
@@ -134,7 +134,7 @@ describe("what is alive", () => {
                 node.good(node.broker.deleteTopic(names.get(topic.id) ?? ""));
                 const next = fresh();
                 names.set(next.id, `t${made - 1}`);
-                topics[wish.topic] = next;
+                topics[step.topic] = next;
                 break;
               }
               case "reclaim":
@@ -143,8 +143,8 @@ describe("what is alive", () => {
                 check();
                 break;
               case "restart":
-                if (!wish.isCrash) node.rest();
-                node = wish.isCrash
+                if (!step.isCrash) node.rest();
+                node = step.isCrash
                   ? node.crashed({ limits: SMALL })
                   : node.restarted({ limits: SMALL });
                 check();

@@ -65,13 +65,13 @@ class Leader {
   #nowMs = 1000;
   #keys = 0;
 
-  entry(wish: Step): EntryParts {
-    this.#nowMs += wish.elapsedMs;
+  entry(step: Step): EntryParts {
+    this.#nowMs += step.elapsedMs;
     const timestampMs = this.#nowMs;
-    const topicId = this.#live[wish.pick % Math.max(1, this.#live.length)] ?? 0;
-    const partition = wish.pick % 2;
-    const { number } = wish;
-    const kind = topicId === 0 && wish.kind !== "settings" ? "create" : wish.kind;
+    const topicId = this.#live[step.pick % Math.max(1, this.#live.length)] ?? 0;
+    const partition = step.pick % 2;
+    const { number } = step;
+    const kind = topicId === 0 && step.kind !== "settings" ? "create" : step.kind;
     switch (kind) {
       case "create": {
         const id = ++this.#lastId;
@@ -105,7 +105,7 @@ class Leader {
               topicId: number % 3 === 0 ? 0 : topicId,
               partition: number % 3 === 1 ? partition : 0xff_ff,
               ttlMs: number,
-              maxBytes: wish.pick,
+              maxBytes: step.pick,
             }),
         };
       case "floor":
@@ -129,14 +129,14 @@ class Leader {
               number > 35 ? this.#lastId : topicId,
               partition,
               number,
-              encodeText(GROUPS[wish.pick % GROUPS.length] ?? ""),
+              encodeText(GROUPS[step.pick % GROUPS.length] ?? ""),
             ),
         };
       case "leave":
         return {
           timestampMs,
           commands: (writer) => {
-            const group = encodeText(GROUPS[wish.pick % GROUPS.length] ?? "");
+            const group = encodeText(GROUPS[step.pick % GROUPS.length] ?? "");
             putGroupDeleted(writer, topicId, partition, group);
           },
         };
@@ -158,7 +158,7 @@ class Leader {
                 detail: new Uint8Array(0),
               },
               // Use each key only once, because duplicates do not matter for state files.
-              encodeText(`${KEYS[wish.pick % KEYS.length]}${this.#keys}`),
+              encodeText(`${KEYS[step.pick % KEYS.length]}${this.#keys}`),
             ),
         };
       case "settings":
@@ -168,7 +168,7 @@ class Leader {
             putCommand(writer, {
               kind: "settings",
               idempotencyTtlMs: 5 + number * 5,
-              idempotencyKeysMax: 1 + (wish.pick % 8),
+              idempotencyKeysMax: 1 + (step.pick % 8),
             }),
         };
       case "chunk": {
@@ -183,7 +183,7 @@ class Leader {
 }
 
 /** Returns the complete state of all topics as plain data, so that two states can be compared. */
-function tell(state: TopicsState, topicIdMax: number, keys: number): unknown {
+function summaryOf(state: TopicsState, topicIdMax: number, keys: number): unknown {
   const found = newRemembered();
   return {
     topicIdMax: Math.max(state.topicIdMax, topicIdMax),
@@ -217,7 +217,7 @@ function tell(state: TopicsState, topicIdMax: number, keys: number): unknown {
 
 const loaded = (log: DerivedLog, keys: number): unknown => {
   const { state, topicIdMax } = log.loadTopics();
-  return tell(state, topicIdMax, keys);
+  return summaryOf(state, topicIdMax, keys);
 };
 
 test("loading deltas and merged bases returns the same state as applying all entries", () => {
@@ -231,12 +231,12 @@ test("loading deltas and merged bases returns the same state as applying all ent
         const applied = new TopicsState();
         const applier = new Applier(applied, new KvState(), 0);
         const first: Step = { kind: "settings", pick: 7, number: 40, elapsedMs: 0, isLast: false };
-        for (const wish of [first, ...steps]) {
-          log.segment.write([leader.entry(wish)]);
-          if (wish.isLast) log.endSegment(applier);
+        for (const step of [first, ...steps]) {
+          log.segment.write([leader.entry(step)]);
+          if (step.isLast) log.endSegment(applier);
         }
         log.endSegment(applier);
-        const wanted = tell(applied, 0, steps.length);
+        const wanted = summaryOf(applied, 0, steps.length);
         expect(loaded(log, steps.length)).toEqual(wanted);
 
         for (const count of merges) {

@@ -111,7 +111,7 @@ class Leader {
 }
 
 /** The complete state of all queues, for a comparison. */
-function tell(state: TopicsState): unknown {
+function summaryOf(state: TopicsState): unknown {
   const sum = new PrintSum();
   state.queues.addTo(sum);
   const queues = Array.from(state.queues.all(), (queue) => ({
@@ -142,22 +142,22 @@ test("deltas and merged bases have the same queues as the log", () => {
         // The leader knows the state after each entry; the log applies its entries at the end of a segment.
         const present = new TopicsState(TUNING);
         const leader = new Leader(present);
-        for (const wish of steps) {
+        for (const step of steps) {
           const commands = new ByteWriter();
-          leader.decide(commands, wish);
+          leader.decide(commands, step);
           const bytes = commands.written();
           const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
           while (cursor.next()) present.apply(cursor);
           log.segment.write([{ commands: (writer) => writer.raw(bytes) }]);
-          if (wish.isLast) log.endSegment(applier);
+          if (step.isLast) log.endSegment(applier);
         }
         log.endSegment(applier);
-        const wanted = tell(applied);
-        expect(tell(present)).toEqual(wanted);
-        expect(tell(log.loadTopics().state)).toEqual(wanted);
+        const wanted = summaryOf(applied);
+        expect(summaryOf(present)).toEqual(wanted);
+        expect(summaryOf(log.loadTopics().state)).toEqual(wanted);
         for (const count of merges) {
           if (!log.merge(count)) break;
-          expect(tell(log.loadTopics().state)).toEqual(wanted);
+          expect(summaryOf(log.loadTopics().state)).toEqual(wanted);
         }
       },
     ),

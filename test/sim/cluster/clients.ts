@@ -64,7 +64,7 @@ export interface Call {
   /** Whether an earlier attempt may have had an effect. */
   isUncertain: boolean;
   /** The node of the current attempt, and how often that node had started; undefined between two attempts. */
-  at: { readonly node: ClusterNode; readonly life: number } | undefined;
+  at: { readonly node: ClusterNode; readonly startNumber: number } | undefined;
 }
 
 /** A simulated client, which has at most one request in flight. */
@@ -88,7 +88,7 @@ export class Clients {
     readonly attempt: number;
     readonly node: ClusterNode;
     readonly generation: number;
-    readonly life: number;
+    readonly startNumber: number;
     /** Whether the request was already stored when this attempt was sent. */
     readonly wasStored: boolean;
     isOver: boolean;
@@ -201,7 +201,7 @@ export class Clients {
     }
     call.attempts += 1;
     const { attempts } = call;
-    call.at = { node, life: node.life };
+    call.at = { node, startNumber: node.startNumber };
     client.nextMs = Math.min(now + plan.timeoutMs, Math.max(call.giveUpMs, now + 1));
     const send = (): void => this.#world.guard(node, () => call.send(node, attempts, call));
     if (node.isPaused) node.deferred.push(send);
@@ -646,10 +646,10 @@ export class Clients {
       this.refusedBy(client, call, attempt, { code: "not_ready" });
       return;
     }
-    const { generation, life } = node;
+    const { generation, startNumber } = node;
     const waiter = this.#waiters.length + 1;
     const wasStored = produce.fate === "stored";
-    const sent = { produce, client, call, attempt, node, generation, life, wasStored };
+    const sent = { produce, client, call, attempt, node, generation, startNumber, wasStored };
     this.#waiters.push({ ...sent, isOver: false });
     const refusal = broker.writeGate() ?? broker.produce(waiter, produce.request());
     if (refusal !== undefined) this.refused(node, generation, waiter, refusal);
@@ -669,7 +669,7 @@ export class Clients {
     claim(
       found.node === node &&
         found.generation === generation &&
-        found.life === node.life &&
+        found.startNumber === node.startNumber &&
         !found.isOver,
       `${node.id} answers produce ${produce.id} twice, or after its end`,
     );
@@ -737,7 +737,7 @@ export class Clients {
     claim(
       found?.node === node &&
         found.generation === generation &&
-        found.life === node.life &&
+        found.startNumber === node.startNumber &&
         !found.isOver,
       `${node.id} refuses waiter ${waiter} twice, or after its end`,
     );

@@ -43,7 +43,7 @@ interface Sent {
   readonly attempt: number;
   readonly node: ClusterNode;
   readonly generation: number;
-  readonly life: number;
+  readonly startNumber: number;
   readonly produced: (outcome: Produced) => void;
   readonly refused: (refusal: Refusal) => void;
   isOver: boolean;
@@ -291,12 +291,12 @@ export class KeyCalls {
     refused: Sent["refused"],
   ): void {
     const { node } = to;
-    const { generation, life, broker } = node;
+    const { generation, startNumber, broker } = node;
     if (broker === undefined) {
       this.#clients.refusedBy(to.client, to.call, to.attempt, { code: "not_ready" });
       return;
     }
-    this.#sent.push({ ...to, generation, life, produced, refused, isOver: false });
+    this.#sent.push({ ...to, generation, startNumber, produced, refused, isOver: false });
     const waiter = KEY_WAITERS + this.#sent.length - 1;
     const refusal = broker.writeGate() ?? send(waiter);
     if (refusal !== undefined) this.refused(node, generation, waiter, refusal);
@@ -307,7 +307,7 @@ export class KeyCalls {
     claim(
       sent?.node === node &&
         sent.generation === generation &&
-        sent.life === node.life &&
+        sent.startNumber === node.startNumber &&
         !sent.isOver,
       `${node.id} answers ${sent?.what} twice, or after its end`,
     );

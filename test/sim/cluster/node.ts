@@ -69,7 +69,7 @@ export class ClusterNode {
   /** The highest feature level that the version of this node knows. */
   featureLevelMax = FEATURE_LEVEL;
   /** Number of process starts. */
-  life = 0;
+  startNumber = 0;
   /** Number of `Replica` objects created so far. A process creates a new one after a re-sync has replaced its log. */
   generation = 0;
   isUp = false;
@@ -131,7 +131,7 @@ export class ClusterNode {
 
   /** Creates the node's simulated disk with these files; empty by default. */
   #newDisk(files?: SimDirectory): SimDisk {
-    const prng = this.#diskPrng.fork(`disk ${this.life}`);
+    const prng = this.#diskPrng.fork(`disk ${this.startNumber}`);
     const { reads } = this.#world.plan;
     const options = { prng, reads, freeBytesLimit: DISK_BYTES, writesOnce: true };
     return new SimDisk({ ...options, ...plantedDisk(this.#world.bug) }, files);
@@ -201,9 +201,11 @@ export class ClusterNode {
   /** Starts the process. Throws if the start fails. */
   start(): void {
     // A restart may replace the old version with the new one.
-    const isOld = this.#world.plan.isUpgraded && (this.life === 0 || this.featureLevelMax === 0);
-    if (isOld) this.featureLevelMax = this.life > 0 && this.#prng.chance(0.5) ? FEATURE_LEVEL : 0;
-    this.life += 1;
+    const isOld =
+      this.#world.plan.isUpgraded && (this.startNumber === 0 || this.featureLevelMax === 0);
+    if (isOld)
+      this.featureLevelMax = this.startNumber > 0 && this.#prng.chance(0.5) ? FEATURE_LEVEL : 0;
+    this.startNumber += 1;
     this.isUp = true;
     this.startMs = NEVER;
     this.#bornMs = this.#world.now - this.#prng.below(1000);

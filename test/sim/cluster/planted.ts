@@ -136,7 +136,7 @@ export function plantClusterBug(
       saveEarly(node, replica);
       return;
     case "candidate_log_not_compared":
-      hear(transport, (message) =>
+      intercept(transport, (message) =>
         message.kind === "vote" || message.kind === "preVote"
           ? { ...message, lastTerm: 2 ** 40, lastIndex: 2 ** 40 }
           : message,
@@ -183,7 +183,7 @@ export function plantClusterBug(
       replica.confirm = (run) => queueMicrotask(run);
       return;
     case "stale_term_append_accepted":
-      hear(transport, (message) =>
+      intercept(transport, (message) =>
         (message.kind === "append" || message.kind === "heartbeat") && raft.role === "follower"
           ? { ...message, term: Math.max(message.term, raft.term) }
           : message,
@@ -209,7 +209,7 @@ function changeDeliveries(transport: Transport, change: (delivery: Delivery) => 
 }
 
 /** Changes incoming Raft messages. */
-function hear(transport: Transport, change: (message: RaftMessage) => RaftMessage): void {
+function intercept(transport: Transport, change: (message: RaftMessage) => RaftMessage): void {
   changeDeliveries(transport, (delivery) => {
     if (delivery.kind !== "message") return delivery;
     const peer = decodePeer(delivery.bytes);

@@ -14,7 +14,7 @@ export interface ClusterSeedResult {
   readonly hash: number;
   readonly steps: number;
   readonly writes: number;
-  readonly lives: number;
+  readonly starts: number;
   readonly lines: readonly string[];
 }
 
@@ -34,7 +34,7 @@ export function runClusterSeed(seed: number, options: ClusterWorldOptions = {}):
     hash: world.trace.hash,
     steps: world.trace.step,
     writes: world.clients.acknowledged,
-    lives: world.nodes.reduce((sum, { life }) => sum + life, 0),
+    starts: world.nodes.reduce((sum, { startNumber }) => sum + startNumber, 0),
     lines: world.trace.lines,
   };
 }

@@ -23,8 +23,12 @@ export class ClusterTrace {
   }
 
   /** Adds an event of a node. */
-  about(node: { readonly id: string; readonly life: number }, name: string, details = ""): void {
-    this.#line(`${node.id}.${node.life}`, name, details);
+  about(
+    node: { readonly id: string; readonly startNumber: number },
+    name: string,
+    details = "",
+  ): void {
+    this.#line(`${node.id}.${node.startNumber}`, name, details);
   }
 
   #line(who: string, name: string, details: string): void {

@@ -171,8 +171,8 @@ export class ClusterWorld {
 
   /** Calls `take` with a node's reply when the promise resolves, unless the node's process has ended by then. */
   later<T>(node: ClusterNode, answer: Promise<T>, take: (value: T) => void): void {
-    const { life } = node;
-    const isGone = (): boolean => !node.isUp || node.life !== life;
+    const { startNumber } = node;
+    const isGone = (): boolean => !node.isUp || node.startNumber !== startNumber;
     answer
       .then((value) => {
         if (!isGone()) take(value);
@@ -196,9 +196,9 @@ export class ClusterWorld {
 
   /** Runs `act` after the current event if the node still runs. */
   afterwards(node: ClusterNode, act: () => void): void {
-    const { life } = node;
+    const { startNumber } = node;
     this.#afterwards.push(() => {
-      if (node.isUp && node.life === life) act();
+      if (node.isUp && node.startNumber === startNumber) act();
     });
   }
 
@@ -429,7 +429,7 @@ export class ClusterWorld {
   wait<T>(node: ClusterNode, answer: T | Promise<T>): T | undefined {
     if (!(answer instanceof Promise)) return answer;
     const done: { readonly value: T | undefined }[] = [];
-    const { life, generation } = node;
+    const { startNumber, generation } = node;
     const damaged = (error: unknown): undefined => {
       if (!(error instanceof DamagedRecords) || !node.hasRot) throw error;
       done.push({ value: undefined });
@@ -437,7 +437,7 @@ export class ClusterWorld {
     this.later(node, answer.catch(damaged), (value) => done.push({ value }));
     this.#settle();
     this.#until(
-      () => done.length > 0 || node.life !== life || node.generation !== generation,
+      () => done.length > 0 || node.startNumber !== startNumber || node.generation !== generation,
       SETTLE_MS_MAX,
       "A read does not end",
     );

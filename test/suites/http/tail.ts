@@ -159,8 +159,8 @@ export function tailTests(client: () => ContractClient): void {
       await client().produce(topic, "new");
 
       // A client of Server-Sent Events sends the id of the last event.
-      const told = ended.match(/id: (\S+)\nevent: end/)?.[1] ?? "";
-      for (const id of [told, "2", "0"]) {
+      const lastId = ended.match(/id: (\S+)\nevent: end/)?.[1] ?? "";
+      for (const id of [lastId, "2", "0"]) {
         const resumed = await open(topic, "", { "last-event-id": id });
         if (id === "0") await client().produce(topic, "newer");
         const text = await readUntil(resumed, (seen) => seen.includes("new"));

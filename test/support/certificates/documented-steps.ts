@@ -13,16 +13,16 @@ const NODES = ["node1", "node2", "node3"];
 /** The machine with the certificate authority, and the certificate files of three nodes. */
 export class CertificateSteps {
   readonly #directory: string;
-  readonly #lifeS: number;
+  readonly #validS: number;
 
-  private constructor(directory: string, lifeS: number) {
+  private constructor(directory: string, validS: number) {
     this.#directory = directory;
-    this.#lifeS = lifeS;
+    this.#validS = validS;
   }
 
   /** Creates the first certificates as docs/operating/tls.md describes. */
-  static async begin(directory: string, lifeS: number): Promise<CertificateSteps> {
-    const steps = new CertificateSteps(directory, lifeS);
+  static async begin(directory: string, validS: number): Promise<CertificateSteps> {
+    const steps = new CertificateSteps(directory, validS);
     for (const node of NODES) mkdirSync(steps.#placeOf(node), { recursive: true });
     await steps.run(`ayder certs --out certs --nodes ${NODES.join()}
 for node in ${NODES.join(" ")}; do
@@ -67,7 +67,7 @@ done`);
   async run(commands: string): Promise<void> {
     const prelude = `
 ayder() {
-  if [ "$1" = certs ]; then shift; '${process.execPath}' '${SHORT_CERTS}' ${this.#lifeS} "$@"
+  if [ "$1" = certs ]; then shift; '${process.execPath}' '${SHORT_CERTS}' ${this.#validS} "$@"
   else ${program.map((word) => `'${word}'`).join(" ")} "$@"; fi
 }
 scp() {

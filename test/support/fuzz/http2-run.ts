@@ -71,7 +71,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
           if (stories % PROGRESS_STORIES === 0)
             options.progress?.(`${stories} stories, ${replies} replies, ${resident(pid)} MiB`);
           // `+= await` would overwrite what other workers add during the wait.
-          const count = await tell(port, drawer.next(), drawer.random, replies < stories / 20);
+          const count = await runScript(port, drawer.next(), drawer.random, replies < stories / 20);
           replies += count;
         }
       }),
@@ -105,7 +105,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
  * @param isPatient The client waits ten times as long, because earlier clients left before a slow node had answered.
  * @returns the number of header blocks.
  */
-async function tell(
+async function runScript(
   port: number,
   { bytes }: Http2Story,
   random: Prng,

@@ -295,8 +295,8 @@ export class Http2Stories {
   next(): Http2Story {
     const name = oneOf(this.random, STORY_NAMES);
     const frames = TELLERS[name]?.(this) ?? [];
-    const told = Buffer.concat([frame(FRAME.settings, 0, 0, NOTHING), ...frames]);
-    const spoiled = this.chance(0.25) ? spoilBytes(this.random, told) : told;
+    const intact = Buffer.concat([frame(FRAME.settings, 0, 0, NOTHING), ...frames]);
+    const spoiled = this.chance(0.25) ? spoilBytes(this.random, intact) : intact;
     const cut = this.chance(0.15) ? spoiled.subarray(0, this.below(spoiled.length + 1)) : spoiled;
     return { name, bytes: Buffer.concat([this.#preface(), cut]) };
   }

@@ -36,7 +36,7 @@ export class FuzzOracle {
   judge(reply: WireReply, request: FuzzRequest | undefined, context: string): void {
     this.replies += 1;
     const { status, body, headers } = reply;
-    const told = (what: string): void =>
+    const complain = (what: string): void =>
       this.fault(`${context}: ${what}: ${status} ${body.slice(0, 300)} to ${text(request)}`);
     if (status < 400) {
       this.#count(String(status));
@@ -47,14 +47,14 @@ export class FuzzOracle {
       return;
     }
     if (headers.get("content-type") !== "application/json") {
-      told("an error that is no JSON");
+      complain("an error that is no JSON");
       return;
     }
     let fields: Readonly<Record<string, unknown>>;
     try {
       fields = JSON.parse(body) as Readonly<Record<string, unknown>>;
     } catch {
-      told("an error that does not parse");
+      complain("an error that does not parse");
       return;
     }
     // Replies of `/ready` have their own format.
@@ -62,18 +62,18 @@ export class FuzzOracle {
     const { ok, error, message, docs } = fields;
     this.#count(`${status} ${String(error)}`);
     if (ok !== false || typeof message !== "string" || message === "" || typeof docs !== "string")
-      told("not the form of errors");
+      complain("not the form of errors");
     if (!ERROR_CODES.includes(error as ErrorCode)) {
-      told("an unknown code");
+      complain("an unknown code");
       return;
     }
-    if (ERRORS[error as ErrorCode].status !== status) told("a status that is not the code's");
-    if (status >= 500 && !MAY_FAIL.has(String(error))) told("a failure of the node");
+    if (ERRORS[error as ErrorCode].status !== status) complain("a status that is not the code's");
+    if (status >= 500 && !MAY_FAIL.has(String(error))) complain("a failure of the node");
     if (request === undefined || SHOWS_STORED.has(String(error))) return;
     const shown: readonly string[] = body.match(MARKER) ?? [];
-    if (shown.some((marker) => marker !== request.marker)) told("another request's marker");
+    if (shown.some((marker) => marker !== request.marker)) complain("another request's marker");
     if (request.echoes.includes(String(error)) && !shown.includes(request.marker))
-      told("an error without the request's marker");
+      complain("an error without the request's marker");
   }
 
   #count(key: string): void {

@@ -6,7 +6,7 @@ import { Wire } from "./wire.ts";
 
 const AUTH = "Host: node\r\nAuthorization: Bearer fuzz\r\n";
 const BYTE_MS = 40;
-const LIFE_MS_MAX = 4000;
+const LIFETIME_MS_MAX = 4000;
 
 /** Requests of clients that send byte by byte. */
 const SLOW = [
@@ -50,7 +50,7 @@ export class SlowClients {
   async #live(): Promise<void> {
     while (!this.#isStopping) {
       const kind = KINDS[this.#random.below(KINDS.length)];
-      const ends = performance.now() + this.#random.below(LIFE_MS_MAX);
+      const ends = performance.now() + this.#random.below(LIFETIME_MS_MAX);
       const wire = await Wire.open(this.#port);
       this.started += 1;
       if (kind?.isDeaf === true) wire.stopReading();

@@ -77,8 +77,8 @@ export const SMALL_SEGMENTS: Readonly<Record<string, string>> = {
 
 /** The program under test and its first arguments. */
 export const program: readonly string[] = (() => {
-  const { AYDER_BINARY: told } = process.env;
-  if (told !== undefined && told !== "") return [told];
+  const { AYDER_BINARY: chosen } = process.env;
+  if (chosen !== undefined && chosen !== "") return [chosen];
   const built = join(ROOT, `dist/ayder-linux-${process.arch}`);
   return existsSync(built) ? [built] : [process.execPath, join(ROOT, "src/main.ts")];
 })();

@@ -208,8 +208,8 @@ export class SimMember {
       sink: {
         submittedMs: 0,
         produced: (waiter, firstOffset, _count, _partition, raftIndex, synced, duplicate) =>
-          this.#tell(waiter, { firstOffset, raftIndex, synced, duplicate }),
-        refused: (waiter, refused) => this.#tell(waiter, { refused }),
+          this.#reply(waiter, { firstOffset, raftIndex, synced, duplicate }),
+        refused: (waiter, refused) => this.#reply(waiter, { refused }),
       },
       requestTurn: () => {
         this.#isTurnWanted = true;
@@ -306,14 +306,12 @@ export class SimMember {
       key: undefined,
       idempotencyKey: key === undefined ? undefined : new TextEncoder().encode(key),
     });
-    if (refused !== undefined) this.#tell(waiter, { refused });
+    if (refused !== undefined) this.#reply(waiter, { refused });
     return waiter;
   }
 
-  #tell(waiter: number, outcome: Stored | { readonly refused: Refusal }): void {
-    const told = this.outcomes.get(waiter);
-    if (told === undefined) this.outcomes.set(waiter, [outcome]);
-    else told.push(outcome);
+  #reply(waiter: number, outcome: Stored | { readonly refused: Refusal }): void {
+    this.outcomes.set(waiter, [...(this.outcomes.get(waiter) ?? []), outcome]);
   }
 
   /** Whether a produce request has a reply. */
@@ -323,31 +321,33 @@ export class SimMember {
 
   /** Whether a node refused a produce request because it is not the leader. The request then had no effect. */
   isSentOn(waiter: number): boolean {
-    const [told] = this.outcomes.get(waiter) ?? [];
-    if (told === undefined || !("refused" in told)) return false;
-    return isSentOn(told.refused);
+    const [outcome] = this.outcomes.get(waiter) ?? [];
+    if (outcome === undefined || !("refused" in outcome)) return false;
+    return isSentOn(outcome.refused);
   }
 
   /** The values of `synced` in all replies to a produce request, in order. */
   synced(waiter: number): number[] {
-    return (this.outcomes.get(waiter) ?? []).map((told) => ("refused" in told ? -9 : told.synced));
+    return (this.outcomes.get(waiter) ?? []).map((outcome) =>
+      "refused" in outcome ? -9 : outcome.synced,
+    );
   }
 
   /** Waits for the reply to a produce request that must succeed. */
   stored(waiter: number): Stored {
     this.#cluster.until(() => this.isAnswered(waiter));
-    const [told] = this.outcomes.get(waiter) ?? [];
-    if (told === undefined || "refused" in told)
-      throw new Error(`Refused: ${JSON.stringify(told?.refused)}`);
-    return told;
+    const [outcome] = this.outcomes.get(waiter) ?? [];
+    if (outcome === undefined || "refused" in outcome)
+      throw new Error(`Refused: ${JSON.stringify(outcome?.refused)}`);
+    return outcome;
   }
 
   /** Waits for the error of a produce request that must fail. */
   refused(waiter: number): Refusal {
     this.#cluster.until(() => this.isAnswered(waiter));
-    const [told] = this.outcomes.get(waiter) ?? [];
-    if (told === undefined || !("refused" in told)) throw new Error("It was stored");
-    return told.refused;
+    const [outcome] = this.outcomes.get(waiter) ?? [];
+    if (outcome === undefined || !("refused" in outcome)) throw new Error("It was stored");
+    return outcome.refused;
   }
 
   /** Values in a partition, as far as this node has applied them. */

@@ -61,12 +61,12 @@ describe("a topic", () => {
     expect(node.produce(topic, "new", { partition: 4 })).toBe(0);
     expect(node.replica.state.partitionCount).toBe(5);
 
-    const lives = [
-      (life: SimNode) => life.restarted(SMALL),
-      (life: SimNode) => life.crashed(SMALL),
-      (life: SimNode) => viaBase(life, topic),
+    const restarts = [
+      (running: SimNode) => running.restarted(SMALL),
+      (running: SimNode) => running.crashed(SMALL),
+      (running: SimNode) => viaBase(running, topic),
     ];
-    for (const again of lives) {
+    for (const again of restarts) {
       node = again(node);
       expect(node.broker.topic("t")?.partitions).toBe(5);
       expect(node.texts(topic, 1)).toEqual(["before", "during"]);

@@ -62,13 +62,13 @@ describe("an idempotency key", () => {
     let node = SimNode.ready(simDisk(), settings);
     const topic = node.topic("t", 4);
     const send = (partition: number) => node.send(topic, "x", { idempotencyKey: "k", partition });
-    const told = (waiter: number) => {
+    const placeOf = (waiter: number) => {
       const { partition, duplicate } = stored(node.outcome(waiter));
       return [partition, duplicate];
     };
     // All requests are sent at once, so the later ones arrive while the first ones are still in progress.
     const first = [send(2), send(-1), send(1), send(2), send(-1), send(1)];
-    expect(first.map(told)).toEqual([
+    expect(first.map(placeOf)).toEqual([
       [2, 0],
       [2, 1],
       [1, 0],
@@ -81,16 +81,16 @@ describe("an idempotency key", () => {
       [2, 1],
       [2, 1],
     ];
-    expect([1, 2, -1].map((partition) => told(send(partition)))).toEqual(again);
+    expect([1, 2, -1].map((partition) => placeOf(send(partition)))).toEqual(again);
     // Check again after a restart that replays the log, and after one that loads the saved state.
     node = node.crashed(settings);
-    expect([1, 2, -1].map((partition) => told(send(partition)))).toEqual(again);
+    expect([1, 2, -1].map((partition) => placeOf(send(partition)))).toEqual(again);
     for (let i = 0; i < 30; i++) node.produce(topic, new Uint8Array(8000));
     node.rest();
     expect(node.replica.log.counts.merges).toBeGreaterThan(0);
     node = node.crashed(settings);
-    expect([1, 2, -1].map((partition) => told(send(partition)))).toEqual(again);
-    expect(told(send(3))).toEqual([3, 0]);
+    expect([1, 2, -1].map((partition) => placeOf(send(partition)))).toEqual(again);
+    expect(placeOf(send(3))).toEqual([3, 0]);
   });
 
   test("is valid for one topic, and is checked before the expected offset", () => {
@@ -231,10 +231,10 @@ test("batch ids always increase, also after restarts and crashes", () => {
   let node = SimNode.ready(simDisk());
   const topic = node.topic("t");
   const seen: number[] = [];
-  for (let life = 0; life < 6; life++) {
+  for (let startNumber = 0; startNumber < 6; startNumber++) {
     for (let i = 0; i < 3; i++) seen.push(stored(node.outcome(node.send(topic, "x"))).raftIndex);
     expect(node.broker.status().lastSyncedBatchId).toBeGreaterThanOrEqual(seen.at(-1) ?? 0);
-    node = life % 2 === 0 ? node.crashed() : node.restarted();
+    node = startNumber % 2 === 0 ? node.crashed() : node.restarted();
   }
 
   expect(seen.every((index, i) => i === 0 || index > (seen[i - 1] ?? 0))).toBe(true);

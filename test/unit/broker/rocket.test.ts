@@ -80,7 +80,7 @@ test("offsets never decrease after crashes and restarts, whichever files the sta
     const topic = rocketTopic(node, "t", 2);
     const sealed = node.topic("s");
     const ends = [0, 0];
-    for (let life = 0; life < 8; life++) {
+    for (let startNumber = 0; startNumber < 8; startNumber++) {
       for (let i = 0; i < 6; i++) {
         const partition = prng.below(2);
         const count = 1 + prng.below(40_000);

@@ -32,7 +32,7 @@ function wordOf(bytes: Uint8Array): { word: Word; body: Uint8Array } {
 }
 
 /** Runs a handshake until it ends. @returns the last result of each side. */
-function talk(
+function exchange(
   dialler: DiallerHandshake,
   listener: ListenerHandshake,
 ): { dialler: HandshakeStep | undefined; listener: HandshakeStep | undefined } {
@@ -50,7 +50,7 @@ function talk(
 }
 
 const meet = (one: Partial<HandshakeInput>, other: Partial<HandshakeInput>, to = "listener") =>
-  talk(
+  exchange(
     new DiallerHandshake(inputOf("dialler", one), to),
     new ListenerHandshake(inputOf("listener", other)),
   );
@@ -178,34 +178,35 @@ test("during a change of the secret, a listener accepts both secrets and replies
   ] as const) {
     const dialler = new DiallerHandshake({ ...inputOf("dialler"), key: dials }, "listener");
     const listener = new ListenerHandshake({ ...inputOf("listener"), key: listens });
-    const tell = (to: { receive: ListenerHandshake["receive"] }, bytes: Uint8Array) => {
+    const deliver = (to: { receive: ListenerHandshake["receive"] }, bytes: Uint8Array) => {
       const { word, body } = wordOf(bytes);
       return to.receive(word, body);
     };
-    const hello = tell(listener, dialler.start());
-    const proof = tell(dialler, hello.bytes as Uint8Array);
-    const accept = tell(listener, proof.bytes as Uint8Array);
+    const hello = deliver(listener, dialler.start());
+    const proof = deliver(dialler, hello.bytes as Uint8Array);
+    const accept = deliver(listener, proof.bytes as Uint8Array);
 
     expect(accept.kind).toBe(kind);
-    if (accept.kind === "done") expect(tell(dialler, accept.bytes as Uint8Array).kind).toBe("done");
+    if (accept.kind === "done")
+      expect(deliver(dialler, accept.bytes as Uint8Array).kind).toBe("done");
   }
 });
 
 test("a proof cannot be reused for another connection", () => {
   const dialler = new DiallerHandshake(inputOf("dialler"), "listener");
-  const hear = (listener: ListenerHandshake, bytes: Uint8Array): HandshakeStep => {
+  const deliver = (listener: ListenerHandshake, bytes: Uint8Array): HandshakeStep => {
     const { word, body } = wordOf(bytes);
     return listener.receive(word, body);
   };
   const first = new ListenerHandshake(inputOf("listener"));
-  const hello = hear(first, dialler.start());
+  const hello = deliver(first, dialler.start());
   const { word, body } = wordOf(hello.bytes!);
   const proof = dialler.receive(word, body).bytes!;
   const second = new ListenerHandshake(inputOf("listener"));
-  hear(second, dialler.start());
+  deliver(second, dialler.start());
 
-  expect(hear(first, proof).kind).toBe("done");
-  expect(hear(second, proof)).toMatchObject({ kind: "refused", reason: "wrong_secret" });
+  expect(deliver(first, proof).kind).toBe("done");
+  expect(deliver(second, proof)).toMatchObject({ kind: "refused", reason: "wrong_secret" });
 });
 
 test.each([

@@ -45,13 +45,13 @@ test("no write is answered before a majority has synced it, even with slow disks
   const leader = cluster.leader();
   const [first, second] = cluster.followers();
   const waiters: number[] = [];
-  let told = 0;
+  let answered = 0;
   const look = (): boolean => {
-    for (; told < waiters.length && leader.isAnswered(waiters[told] ?? 0); told += 1) {
-      const { raftIndex } = leader.stored(waiters[told] ?? 0);
+    for (; answered < waiters.length && leader.isAnswered(waiters[answered] ?? 0); answered += 1) {
+      const { raftIndex } = leader.stored(waiters[answered] ?? 0);
       expect(holders(cluster, raftIndex)).toBeGreaterThanOrEqual(2);
     }
-    return told === 60;
+    return answered === 60;
   };
   for (let i = 0; i < 60; i += 1) {
     waiters.push(leader.send(topic, `${i}`));
@@ -62,7 +62,7 @@ test("no write is answered before a majority has synced it, even with slow disks
   }
   cluster.until(look);
 
-  expect(told).toBe(60);
+  expect(answered).toBe(60);
 });
 
 test("a leader counts itself only after its own sync", () => {

@@ -104,9 +104,9 @@ test("no offset is assigned twice despite failures, and each leader assigns incr
         if (prng.below(2) === 0) cluster.pass(prng.below(20));
         if (!node.isAnswered(waiter) || node.isSentOn(waiter)) continue;
         const first = node.stored(waiter).firstOffset;
-        const life = `${node.id} ${node.replica.raft.term}`;
-        expect(first).toBeGreaterThanOrEqual(last.get(life) ?? 0);
-        last.set(life, first + count);
+        const leadership = `${node.id} ${node.replica.raft.term}`;
+        expect(first).toBeGreaterThanOrEqual(last.get(leadership) ?? 0);
+        last.set(leadership, first + count);
         given.push({ first, end: first + count });
       }
       const victim = cluster.node(1 + prng.below(3));

@@ -83,11 +83,11 @@ test.each(["corruptSyncedSector", "breakSyncedSector"] as const)(
     node.rest();
     node.disk[loss](fileName(1, "log"), 30_000);
 
-    for (const life of [1, 2]) {
+    for (const startNumber of [1, 2]) {
       const refused = errorOf(() => node.values(topic));
       expect(refused).toBeInstanceOf(DamagedRecords);
       const { nextOffset = -1, isRepairing } = refused as DamagedRecords;
-      expect({ life, isRepairing }).toEqual({ life, isRepairing: false });
+      expect({ startNumber, isRepairing }).toEqual({ startNumber, isRepairing: false });
       expect(nextOffset).toBeWithin(3, 15);
       // The records before and after the damaged ones are still readable.
       expect(node.values(topic, 0, 0, 3).map(([first]) => first)).toEqual([0, 1, 2]);

@@ -2,8 +2,10 @@
 // acknowledged record may be lost. For long runs: `POWER_ROUNDS=500` and `POWER_CLUSTER_ROUNDS=100`.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/lib/prng.ts";
+import { hasTools } from "../support/available.ts";
 import { syncless } from "../support/defects/syncless.ts";
 import { hasPowerCuts, type PowerMount, powerMount } from "../support/disk/power-mount.ts";
 import { CUTS } from "../support/disk/volatile-disk.ts";
@@ -36,7 +38,7 @@ const SETTINGS: readonly Readonly<Record<string, string>>[] = [
 
 /** Runs several rounds on one disk. Returns the faults, the number of acknowledged records and the losses of the disk. */
 async function lifetime(rounds: number, random: Prng, command: readonly string[]) {
-  const disk = await powerMount(DISK_MIB);
+  await using disk = await powerMount(DISK_MIB);
   const dataDir = join(disk.path, "data");
   const oracle = new LogOracle(TOPIC, PARTITIONS);
   const load = new Load({
@@ -68,6 +70,30 @@ async function lifetime(rounds: number, random: Prng, command: readonly string[]
   }
   return { faults: kept, acknowledged: oracle.acknowledged, ...(await disk.end()) };
 }
+
+test.if(hasPowerCuts && hasTools("unshare"))(
+  "a power failure loses unsynced data, even if another test has copied the mount into its namespace",
+  async () => {
+    await using disk = await powerMount(DISK_MIB);
+    await using other = Bun.spawn([
+      "unshare",
+      "--mount",
+      "sh",
+      "-c",
+      "echo copied; exec sleep 600",
+    ]);
+    await other.stdout.getReader().read();
+    const file = join(disk.path, "unsynced");
+    writeFileSync(file, "only in the page cache");
+    disk.cut("now", "nothing", 1);
+
+    await disk.restore();
+
+    // The journal may have committed the name of the file, but not its data.
+    expect(existsSync(file) ? readFileSync(file, "utf8") : "").not.toContain("page cache");
+    writeFileSync(file, "the file system is writable");
+  },
+);
 
 test.skipIf(!hasPowerCuts)(
   `${ROUNDS} power failures of one node lose no acknowledged record`,

@@ -1,7 +1,7 @@
 // An ext4 file system whose power can be cut: its disk is another process, which discards unflushed writes at a power cut.
 // Needs root, /dev/fuse, loop devices and mkfs.ext4.
 
-import { closeSync, existsSync, mkdirSync, openSync, writeSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, rmdirSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { hasTools, isAvailable } from "../available.ts";
 import { waitUntil } from "../process/node.ts";
@@ -13,7 +13,7 @@ export const hasPowerCuts =
   isAvailable(
     "root with /dev/fuse and loop devices",
     process.getuid?.() === 0 && existsSync("/dev/fuse") && existsSync("/dev/loop-control"),
-  ) && hasTools("mkfs.ext4");
+  ) && hasTools("mkfs.ext4", "losetup");
 
 /** What the disk lost in all power cuts. */
 interface Losses {
@@ -23,7 +23,7 @@ interface Losses {
 }
 
 /** A file system that can be mounted again after a power cut. */
-export interface PowerMount {
+export interface PowerMount extends AsyncDisposable {
   /** Directory for the data of nodes. */
   readonly path: string;
   /** Cuts the power now or instead of the next flush. All later requests to the disk fail. */
@@ -48,6 +48,19 @@ const run = (...command: string[]): string | undefined => {
 function demand(...command: string[]): void {
   const fault = run(...command);
   if (fault !== undefined) throw new Error(fault);
+}
+
+const hasLoopDevice = (image: string): boolean =>
+  Bun.spawnSync(["losetup", "--associated", image]).stdout.length > 0;
+
+/** Unmounts a file system in all mount namespaces. */
+async function unmount(path: string): Promise<void> {
+  // The last process that used the mount may need a moment to exit.
+  await waitUntil(`${path} is unmounted`, () => run("umount", path) === undefined);
+  // `ip netns exec` and containers of other tests copy all mounts. A copy keeps the file system and its page cache alive, and
+  // the next mount would reuse both. Removing the mount point detaches the copies.
+  rmdirSync(path);
+  mkdirSync(path);
 }
 
 /** Creates an empty file system on its own disk. */
@@ -76,9 +89,18 @@ export async function powerMount(mebibytes: number): Promise<PowerMount> {
     writeSync(file, line);
     closeSync(file);
   };
-  const unmount = (): Promise<unknown> =>
-    // The last process that used the mount may need a moment to exit.
-    waitUntil("the file system is unmounted", () => run("umount", path) === undefined);
+  let ended: Promise<Losses> | undefined;
+  const remove = async (): Promise<Losses> => {
+    await unmount(path);
+    await unmount(below);
+    await server.exited;
+    clean();
+    return JSON.parse((await output).trim().split("\n").at(-1) ?? "") as Losses;
+  };
+  const end = (): Promise<Losses> => {
+    ended ??= remove();
+    return ended;
+  };
   return {
     path,
     cut: (when, kind, seed) => control(`${when} ${seed} ${kind}`),
@@ -86,16 +108,14 @@ export async function powerMount(mebibytes: number): Promise<PowerMount> {
     slow: (milliseconds) => control(`slow ${milliseconds}`),
     mend: () => control("on"),
     restore: async () => {
-      await unmount();
+      await unmount(path);
+      await waitUntil("the loop device is released", () => !hasLoopDevice(image));
       control("on");
       demand("mount", "-o", "loop", image, path);
     },
-    end: async () => {
-      await unmount();
-      await waitUntil("the disk is unmounted", () => run("umount", below) === undefined);
-      await server.exited;
-      clean();
-      return JSON.parse((await output).trim().split("\n").at(-1) ?? "") as Losses;
+    end,
+    [Symbol.asyncDispose]: async () => {
+      await end();
     },
   };
 }

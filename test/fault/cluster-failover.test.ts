@@ -110,7 +110,7 @@ test.if(canCut)(
 
     // Only the old leader had the uncommitted record, so no node may return it now.
     for (const node of cluster.nodes) expect(await valuesOf(node, TOPIC)).toEqual(["after"]);
-    expect(cutOff.lines.some(({ event }) => event === "log_truncated")).toBe(true);
+    await cutOff.process.line("log_truncated");
   },
 );
 

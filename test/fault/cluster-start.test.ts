@@ -64,6 +64,7 @@ async function startAndUse(nodes: number, isTls: boolean, start: number): Promis
   await cluster.until("node1 takes writes", () => first.takesWrites());
   const leaderMs = performance.now() - startedMs;
 
+  await first.process.line("became_leader");
   expect(leadersOf(cluster)).toEqual(["node1"]);
   expect(leaderMs).toBeLessThan(LEADER_MS_MAX);
   await createTopic(first.url, "orders", 1);

@@ -199,6 +199,7 @@ test("a damaged record in a sealed segment is refused and logged once, and all o
   expect(await tail.text()).toContain('{"reason":"records_damaged"}');
   expect(await produce(node.url, { topic: TOPIC }, "goes on")).toMatchObject({ status: 200 });
   expect(await metrics(node.url, ["ayder_damaged_segments"])).toEqual([1]);
+  await node.line("segment_damaged");
   expect(node.lines.filter((line) => line.event === "segment_damaged")).toHaveLength(1);
   expect(await node.kill("SIGTERM")).toMatchObject({ code: 0 });
   await using again = await startNode({ dataDir, env: SMALL_SEGMENTS });

@@ -114,7 +114,7 @@ test("a process that crashes fails its own statement only", async () => {
 
   expect(await other).toMatchObject({ error: "internal_error" });
   expect(await answer).toMatchObject({ rows: [[2]] });
-  expect(node.lines.find(({ event }) => event === "query_process_ended")).toBeDefined();
+  await node.line("query_process_ended");
 }, 300_000);
 
 test("a stopping node does not wait for statements", async () => {

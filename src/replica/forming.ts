@@ -44,7 +44,7 @@ interface EmptyPeer {
 /** Sent instead of the node list by a node that has quarantined its data. It matches no other node's list. */
 const NO_LIST = "";
 
-/** Founds or joins a cluster for a node with an empty data directory. */
+/** Bootstraps a new cluster or joins an existing one, when a node starts with an empty data directory. */
 export class Forming {
   /** Identity of this node, once it belongs to a cluster. */
   formed: Identity | undefined;

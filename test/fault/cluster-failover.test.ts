@@ -129,7 +129,7 @@ test.if(canCut)(
 
     cluster.isolate(cutOff, "both");
     // Wait for several election timeouts of the isolated node.
-    const until = performance.now() + 4000;
+    const until = performance.now() + 5000;
     await cluster.until("the node has stood for election in vain", async () => {
       expect(await termOf(cutOff)).toBe(term);
       return performance.now() > until;

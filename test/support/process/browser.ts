@@ -24,8 +24,8 @@ export const launchBrowser = (...flags: readonly string[]): Promise<Browser> =>
 export const artefact = (name: string): string => join(import.meta.dir, "../../artefacts", name);
 
 /**
- * Opens `url` with empty storage and runs `look`. Fails on errors of the page and on requests to other servers. If `look` fails,
- * prints the browser's messages and the text of the page.
+ * Opens `url` in a new browser profile, and passes the page to the test's callback `look`. The test fails if the page throws an
+ * error or sends a request to another server. If the callback throws, this function prints the browser console and the page text.
  */
 export async function visit(
   browser: Browser,
@@ -37,10 +37,13 @@ export async function visit(
   context.setDefaultTimeout(STEP_MS_MAX);
   const page = await context.newPage();
   const errors: string[] = [];
-  /** The browser's console, where Chromium also reports each failed request. */
+  /** Lines of the browser console, and replies with a status other than 2xx. */
   const messages: string[] = [];
   page.on("pageerror", (error) => errors.push(error.message));
   page.on("console", (message) => messages.push(`${message.text()} ${message.location().url}`));
+  page.on("response", (response) => {
+    if (!response.ok()) messages.push(`${response.status()} ${response.url()}`);
+  });
   page.on("request", (request) => {
     if (!request.url().startsWith(new URL(url).origin)) errors.push(request.url());
   });

@@ -22,10 +22,10 @@ const ASK_MS_MAX = 5000;
 /** Number of log lines per node in a report. */
 const REPORT_LINES = 25;
 /**
- * Default settings of test clusters. With the long election timeout, a leader that a busy machine stalls stays the leader. Fewer
- * heartbeats and a smaller segment to preallocate save processor time.
+ * Default settings of test clusters. The election timeout is long, so that a pause on a busy machine causes no election.
+ * The nodes send fewer heartbeats and preallocate smaller log segments than in production, which saves CPU time.
  */
-const PATIENT = {
+const TEST_SETTINGS = {
   RF_HA_ELECTION_TIMEOUT_MS: "2000",
   RF_HA_HEARTBEAT_MS: "150",
   RF_SEGMENT_BYTES: String(20 << 20),
@@ -469,7 +469,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
         RF_HA_NODES: listed.map(entry).join(","),
         RF_HA_NODE_ID: node.id,
         RF_HTTP_ADDR: new URL(node.url).host,
-        ...(!hasFastElections && PATIENT),
+        ...(!hasFastElections && TEST_SETTINGS),
         ...(isElsewhere && {
           RF_HA_SECRET: "what the nodes of a test know",
           RF_BEARER_TOKENS: NETWORK_TOKEN,

@@ -49,7 +49,10 @@ export interface NodeOptions {
 /** A started process, whether it serves requests or not. */
 export interface NodeProcess extends AsyncDisposable {
   readonly pid: number;
-  /** The newest `LINES_KEPT` log lines, oldest first. A line can arrive later than the reply that follows it: use `line` to wait. */
+  /**
+   * The node's newest `LINES_KEPT` log lines, oldest first. The test may receive an HTTP reply before a line that the node logged
+   * earlier, so wait for an expected line with the method `line`.
+   */
   readonly lines: readonly LogLine[];
   /** Number of log lines so far, except warnings about a slow event loop: a busy machine causes many of them. */
   readonly lineCount: () => number;

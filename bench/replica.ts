@@ -46,7 +46,7 @@ export async function startReplica(
         throw new Error(JSON.stringify(refusal));
       },
     },
-    requestTurn: () => setImmediate(() => node.turn()),
+    requestTurn: setImmediate,
     logger: silentLogger,
     limits: {
       segmentBytes: options.segmentBytes,

@@ -30,7 +30,7 @@ import {
   openDisk,
   reportStarted,
   scheduleAsBatch,
-  suspensionClock,
+  systemClock,
   volumeBytes,
 } from "./io/mod.ts";
 import { assert, InvariantError } from "./lib/assert.ts";
@@ -253,13 +253,6 @@ async function start(
   };
 }
 
-/** The clocks of this machine. */
-const systemClock = () => ({
-  wallMs: Date.now,
-  monotonicMs: () => performance.now(),
-  suspendedMs: suspensionClock(),
-});
-
 /** Starts to answer requests, and tells the service manager. */
 async function listen(
   http: HttpServer,
@@ -446,11 +439,11 @@ function createNode(
 ): Node {
   const { cluster } = config;
   const tickMs = tickMsOf(config);
-  const node: Node = new Node({
+  return new Node({
     ...parts,
     ...events,
     nodeId,
-    requestTurn: () => setImmediate(() => node.turn()),
+    requestTurn: setImmediate,
     limits: {
       segmentBytes: config.segmentBytes,
       startSegmentBytes: Math.min(START_SEGMENT_BYTES, config.segmentBytes),
@@ -494,7 +487,6 @@ function createNode(
     randomId,
     randomSalt: () => crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
   });
-  return node;
 }
 
 /**
@@ -510,10 +502,9 @@ async function stateOf(
   const logger = loggerOf({ ...config, logLevel: "error" });
   const lock = lockDirectory(directory);
   const { disk } = await openDisk(directory, { prefer: "worker" });
-  const clock = { wallMs: Date.now, monotonicMs: () => performance.now() };
   const node = createNode(
     config,
-    { logger, disk, clock, transport: noPeers(), httpUrl: "" },
+    { logger, disk, clock: systemClock(), transport: noPeers(), httpUrl: "" },
     { sink: { submittedMs: 0, produced: () => undefined, refused: () => undefined } },
     nodeId,
   );

@@ -141,7 +141,7 @@ export class Node {
       this.#replaced = replica;
       this.#live = undefined;
       this.#options.onReplaced?.();
-      this.#options.requestTurn();
+      this.#options.requestTurn(() => this.turn());
     };
     const broker = new Broker(replica, brokerLimits, rocketLimits, tuning?.broker);
     this.#live = { replica, broker };

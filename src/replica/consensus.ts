@@ -27,6 +27,8 @@ export interface RaftEffects {
   readonly failRead: (context: number) => void;
   /** This node has become the leader. */
   readonly lead: () => void;
+  /** Runs one iteration of the replica's loop. Never called by a Raft step: `wantTurn` schedules it. */
+  readonly turn: () => void;
 }
 
 /** The consensus state of one node, in memory and on disk. */
@@ -160,7 +162,7 @@ export class Consensus {
   wantTurn(): void {
     if (this.#isTurnRequested) return;
     this.#isTurnRequested = true;
-    this.#requestTurn();
+    this.#requestTurn(this.#effects.turn);
   }
 
   /** Called at the start of each iteration of the replica's loop, so that `wantTurn` can schedule the next one. */

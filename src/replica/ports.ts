@@ -10,8 +10,8 @@ export interface Clock {
   suspendedMs?(): number;
 }
 
-/** Schedules the next turn (iteration) of the replica's loop. Several calls before it runs cause one turn. */
-export type RequestTurn = () => void;
+/** Runs `turn`, one iteration of a node's loop, after the current pass of the event loop. In production: `setImmediate`. */
+export type RequestTurn = (turn: () => void) => void;
 
 /** What a node says about itself when a connection is made. The transport verifies it before it accepts anything else. */
 export interface PeerHello {

@@ -147,12 +147,12 @@ export class Replica {
       takeOffer: (from, index) => this.healing.offered(from, index),
       failRead: (context) => this.reads.failed(context),
       lead: () => this.#lead(),
+      turn: () => this.turn(),
     });
-    const { tuning } = consensus;
     this.consensus = consensus;
     this.raft = consensus.raft;
     this.log = consensus.log;
-    this.turns = new TurnWatch(clock, logger, tuning, options.trace);
+    this.turns = new TurnWatch(clock, logger, consensus.tuning, options.trace);
     this.time = new LogClock(consensus, recovered.log.active.chain.timestampMs);
     this.writes = new Writes(consensus, this.time, recovered.log, electionTicks * tickMs);
     this.batcher = this.writes.batcher;

@@ -1,0 +1,20 @@
+// The clocks of this machine. Timers and the monotonic clock stand still while the machine is suspended, so that time is
+// measured separately.
+
+import { loadLibc } from "./ffi-libc.ts";
+
+/** Returns the clocks of this machine, all in milliseconds. */
+export const systemClock = () => ({
+  wallMs: Date.now,
+  monotonicMs: performance.now.bind(performance),
+  suspendedMs: suspensionClock(),
+});
+
+/** Returns a function for the milliseconds that the machine was suspended since it booted; 0 where libc cannot be called. */
+function suspensionClock(): () => number {
+  try {
+    return loadLibc().suspendedMs;
+  } catch {
+    return () => 0;
+  }
+}

@@ -318,7 +318,7 @@ export class UringDisk implements WatchingDisk {
     this.#reap();
     // A byte could arrive before its completion is visible. That was never observed, but the wake would be lost: check again.
     if (this.#wakesToReap > this.#wakesToReceive) setImmediate(() => this.#woken(0));
-    this.#startReads();
+    if (this.#reads.waiting > 0) this.#startReads();
     if (this.#completions.length > 0) this.onWake();
     this.#checkIdle();
   }

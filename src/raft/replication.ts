@@ -161,7 +161,7 @@ export function advanceCommit(state: RaftState, owed: Owed): boolean {
   if (index <= state.commitIndex || index < state.termStartIndex) return false;
   commitTo(state, index);
   for (const progress of state.progress.values()) progress.wantAppend();
-  beginRound(state, owed);
+  if (state.waitingReads.length > 0) beginRound(state, owed);
   return true;
 }
 

@@ -25,6 +25,7 @@ export const ALONE: ClusterOptions = {
 
 /** Returns a transport that connects to no node. */
 export const noPeers = (): Transport => ({
+  hasNoPeers: true,
   onWake: () => undefined,
   introduce: () => undefined,
   setPeers: () => undefined,

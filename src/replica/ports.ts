@@ -71,6 +71,8 @@ export interface PeerLink {
  * transport pass one test suite (`test/suites/transport.ts`).
  */
 export interface Transport {
+  /** True if this transport never connects to any node. The replica then neither polls it nor replicates. */
+  readonly hasNoPeers?: true;
   /** Called, never from inside a method of this transport, when `poll` would return something. */
   onWake: () => void;
   /**

@@ -17,6 +17,8 @@ const NO_QUORUM = refuse("no_quorum", "No leader has confirmed the read in time"
 
 /** Reads that wait until the leader confirms them. */
 export class Reads {
+  /** `wake` has nothing to answer until this log index is applied; `Infinity` while no read is confirmed. */
+  dueIndex = Number.POSITIVE_INFINITY;
   readonly #pending = new Map<number, PendingRead>();
   readonly #consensus: Consensus;
   #nextContext: number;
@@ -54,7 +56,9 @@ export class Reads {
   /** Called when the leader has confirmed a read, which now waits until `index` is applied. */
   confirmed(context: number, index: number): void {
     const read = this.#pending.get(context);
-    if (read !== undefined) read.index = Math.min(index, read.index ?? index);
+    if (read === undefined) return;
+    read.index = Math.min(index, read.index ?? index);
+    this.dueIndex = Math.min(this.dueIndex, read.index);
   }
 
   /** A read was not confirmed: the next tick asks again. */
@@ -65,11 +69,14 @@ export class Reads {
 
   /** Answers the reads that waited for entries up to `appliedIndex`. */
   wake(appliedIndex: number): void {
-    if (this.#pending.size === 0) return;
+    this.dueIndex = Number.POSITIVE_INFINITY;
     for (const [context, read] of this.#pending) {
-      if (read.index === undefined || read.index > appliedIndex) continue;
-      this.#pending.delete(context);
-      read.answer(succeed(undefined));
+      if (read.index === undefined) continue;
+      if (read.index > appliedIndex) this.dueIndex = Math.min(this.dueIndex, read.index);
+      else {
+        this.#pending.delete(context);
+        read.answer(succeed(undefined));
+      }
     }
   }
 

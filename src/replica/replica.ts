@@ -284,30 +284,36 @@ export class Replica {
   }
 
   #turn(): void {
-    this.log.reader.buffers.recycle();
+    const { buffers } = this.log.reader;
+    const hasPeers = this.consensus.transport.hasNoPeers !== true;
+    if (buffers.hasRetired) buffers.recycle();
     this.log.tail.turnBegins();
     if (this.#incarnations.isOldCopy) {
       this.#reincarnate();
       return;
     }
-    const files = this.healing.newerFiles();
-    if (files !== undefined) {
-      this.#makeWay(files);
-      return;
+    if (hasPeers) {
+      const files = this.healing.newerFiles();
+      if (files !== undefined) {
+        this.#makeWay(files);
+        return;
+      }
+      this.#inbox.receive();
+      this.healing.flush();
     }
-    this.#inbox.receive();
     this.turns.enter("disk");
-    this.healing.flush();
     this.#complete();
     this.turns.enter("apply");
     this.#applyCommitted();
     this.turns.enter("submit");
     this.writes.submit(this.gate.isEstablished, this.appliedIndex);
-    this.turns.enter("followers");
-    this.#followers.replicate();
+    if (hasPeers) {
+      this.turns.enter("followers");
+      this.#followers.replicate();
+    }
     this.turns.enter("readers");
     this.concerns.widened(this.membership, this.#matchOf, this.sink);
-    this.reads.wake(this.appliedIndex);
+    if (this.appliedIndex >= this.reads.dueIndex) this.reads.wake(this.appliedIndex);
     if (this.readers.wakeSome(this.consensus.tuning.wokenPerTurnMax)) this.consensus.wantTurn();
   }
 

@@ -15,6 +15,8 @@ export class ReadBuffers {
   #free: Uint8Array[] = [];
   /** Whether a read has needed a buffer since the last `shrink`. */
   #isUsed = false;
+  /** Whether buffers wait for `recycle`. */
+  hasRetired = false;
   /** Called when a read has finished with its buffers, so that the owner schedules a call of `recycle`. */
   onRetire: () => void = () => undefined;
 
@@ -43,16 +45,17 @@ export class ReadBuffers {
   /** Makes buffers available after the next `recycle`: results of the current turn still refer to them. */
   retire(buffers: readonly Uint8Array[]): void {
     if (buffers.length === 0) return;
-    const isFirst = this.#retired.length === 0;
     this.#retired.push(...buffers);
-    if (isFirst) this.onRetire();
+    if (this.hasRetired) return;
+    this.hasRetired = true;
+    this.onRetire();
   }
 
   /** Makes retired buffers available. Must be called between turns of the event loop, when no earlier result is in use. */
   recycle(): void {
-    if (this.#retired.length === 0) return;
     for (const buffer of this.#retired) this.giveBack(buffer);
     this.#retired = [];
+    this.hasRetired = false;
   }
 
   /** Frees the memory of unused buffers, unless a read has needed one since the last call. */

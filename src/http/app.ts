@@ -2,9 +2,8 @@
 
 import { Elysia } from "elysia";
 import { type Refusal, refuse } from "../model/errors.ts";
-import { refusalOf } from "./auth.ts";
+import { foreignHostRefusal, refusalOf } from "./auth.ts";
 import { withCors } from "./cors.ts";
-import { foreignHostRefusal, isForAnyHost } from "./known-token.ts";
 import { afterBody } from "./read-on.ts";
 import { failed, grantOf, type Params, type Route } from "./route.ts";
 import { decodePathText } from "./schemas/parameters.ts";
@@ -61,6 +60,9 @@ function paramsOf({ segments }: Place, pathname: string): Params {
   return Object.fromEntries(named);
 }
 
+/** These paths reveal no stored data. Load balancers and orchestrators request them by the address of the node. */
+const PATHS_FOR_ANY_HOST = ["/health", "/ready"];
+
 /** Creates the app with every route, and a handler for all other requests. */
 export function createApp(services: HttpServices, routes: readonly Route[]) {
   // Elysia parses the source of handlers to find out what they use. Handlers that use only `request` and `params` avoid
@@ -68,10 +70,10 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
   // Elysia compiles each handler at its first request: compiling all of them at once took a third of the start time.
   const app = new Elysia({ handler: { standardHostname: false } });
   const refusalOfHost = services.config.hasKnownToken ? foreignHostRefusal : () => undefined;
-  /** Serves a route. A node with a publicly known token first checks the `Host` header. */
   const { corsOrigins } = services.config;
+  /** Serves a route. A node with a publicly known token first checks the `Host` header. */
   const serve = (route: Route, request: Request, params: Params): Response | Promise<Response> => {
-    const refusal = isForAnyHost(route) ? undefined : refusalOfHost(request);
+    const refusal = PATHS_FOR_ANY_HOST.includes(route.path) ? undefined : refusalOfHost(request);
     const reply =
       refusal === undefined
         ? route.serve(request, params)

@@ -22,7 +22,6 @@ import { isOtherThan, peersOf } from "./addresses.ts";
 import type { Applier } from "./apply.ts";
 import type { Batcher } from "./batcher.ts";
 import { ClusterSettings } from "./cluster-settings.ts";
-import { Concerns } from "./concerns.ts";
 import { Consensus } from "./consensus.ts";
 import { Elections } from "./elections.ts";
 import { Followers } from "./followers.ts";
@@ -40,7 +39,7 @@ import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
 import { Transfers } from "./transfers.ts";
 import { TurnWatch } from "./turn-watch.ts";
-import { EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
+import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
 import { Writes } from "./writes.ts";
 
 /** Ids of linearizable reads start at the wall clock times this number, so that they keep rising across restarts. */

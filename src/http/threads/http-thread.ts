@@ -8,10 +8,9 @@ import { QueueReader, QueueWriter, type TakeFrame } from "../../lib/shared-queue
 import type { Refusal } from "../../model/errors.ts";
 import { Admission } from "../admission.ts";
 import { Alarms } from "../alarms.ts";
-import { Authority } from "../auth.ts";
+import { Authority, foreignHostRefusal } from "../auth.ts";
 import { withCors } from "../cors.ts";
 import { ErrorReplies } from "../errors.ts";
-import { foreignHostRefusal } from "../known-token.ts";
 import {
   cannotListen,
   type Listening,

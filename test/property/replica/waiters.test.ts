@@ -2,8 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ProduceWaiters } from "../../../src/replica/concerns.ts";
-import { EntryCallbacks, WaitingReaders } from "../../../src/replica/waiters.ts";
+import { EntryCallbacks, ProduceWaiters, WaitingReaders } from "../../../src/replica/waiters.ts";
 
 test("the ring returns the same values as a list, also while it grows", () => {
   const act = fc.oneof(

@@ -1,0 +1,41 @@
+// Keeps the path of a produce request short enough to read: traces a single node while it takes one record after another.
+
+import { afterAll, expect, test } from "bun:test";
+import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import type { CallCounts } from "../support/process/call-trace.ts";
+import { SMALL_SEGMENTS, startNode } from "../support/process/node.ts";
+
+const REQUESTS = 200;
+const directory = temporaryDirectory();
+afterAll(directory.clean);
+
+/** The files that were counted for most requests. Background work is rarer. */
+const usualFiles = (counts: Record<string, number>): string[] =>
+  Object.keys(counts).filter((file) => (counts[file] ?? 0) > REQUESTS / 2);
+
+test("a produce request passes at most 34 files besides 8 of lib and model, and no call leads back into a file", async () => {
+  await using node = await startNode({
+    dataDir: directory.path,
+    // A small segment is preallocated before the trace begins. Without timers, the watchdog would take the node for stalled.
+    env: { ...SMALL_SEGMENTS, RF_STALL_MS_MAX: "0" },
+    program: [process.execPath, "--preload", "./test/support/process/call-trace.ts", "src/main.ts"],
+  });
+  const post = async (path: string, body: string): Promise<void> => {
+    const headers = { authorization: "Bearer dev" };
+    const reply = await fetch(node.url + path, { method: "POST", headers, body });
+    expect(reply.ok, await reply.text()).toBe(true);
+  };
+  await post("/broker/topics", '{"name":"t","partitions":1}');
+  process.kill(node.pid, "SIGUSR2");
+  await node.line("calls_1");
+  for (let i = 0; i < REQUESTS; i++) await post("/broker/topics/t/produce?partition=0", "x");
+  process.kill(node.pid, "SIGUSR2");
+  const { calls, reentries } = (await node.line("calls_2")) as CallCounts;
+
+  const files = usualFiles(calls).sort();
+  const shared = files.filter((file) => /^(lib|model)\//.test(file));
+  expect(files).toContainValues(["http/routes/produce.ts", "raft/step.ts", "topics/state.ts"]);
+  expect(files.length - shared.length, files.join("\n")).toBeLessThanOrEqual(34);
+  expect(shared.length, shared.join("\n")).toBeLessThanOrEqual(8);
+  expect(usualFiles(reentries)).toEqual([]);
+});

@@ -37,6 +37,18 @@ const UNTIL_MS = 30_000;
 /** Number of steps within one millisecond after which the cluster counts as being in an endless loop. */
 const STEPS_MAX = 100_000;
 
+/** Creates a cluster in which all nodes have applied the creation of the topic `t`. */
+export function clusterWithTopic(options: SimClusterOptions = {}): {
+  readonly cluster: SimCluster;
+  readonly topic: number;
+  readonly leader: SimMember;
+} {
+  const cluster = SimCluster.ready(options);
+  const topic = cluster.topic("t");
+  cluster.settle();
+  return { cluster, topic, leader: cluster.leader() };
+}
+
 /** Several nodes with a network and a clock. */
 export class SimCluster {
   readonly options: SimClusterOptions;

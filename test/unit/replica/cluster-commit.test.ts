@@ -2,7 +2,7 @@
 // requires.
 
 import { expect, test } from "bun:test";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
 /** Number of nodes that have synced an entry. */
@@ -18,10 +18,7 @@ function goOn(...nodes: readonly SimMember[]): void {
 }
 
 test("a write is answered only after a majority has synced it", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [first, second] = cluster.followers();
   stall(first, second);
   const waiter = leader.send(topic, "x");
@@ -66,10 +63,7 @@ test("no write is answered before a majority has synced it, even with slow disks
 });
 
 test("a leader counts itself only after its own sync", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [first, second] = cluster.followers();
   second.kill();
   stall(leader);
@@ -87,10 +81,7 @@ test("a leader counts itself only after its own sync", () => {
 });
 
 test("a leader does not apply or answer an entry before its own sync, even if the followers have committed it", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   stall(leader);
   const waiter = leader.send(topic, "x");
   const { replica } = leader;
@@ -107,9 +98,7 @@ test("a leader does not apply or answer an entry before its own sync, even if th
 });
 
 test("a follower does not apply a committed entry before its own sync", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [first] = cluster.followers();
   stall(first);
   for (let i = 0; i < 5; i += 1) cluster.produce(topic, `${i}`);
@@ -127,10 +116,7 @@ test("a follower does not apply a committed entry before its own sync", () => {
 });
 
 test("write concern `leader` answers after the leader's own sync, and reports that the write can still be lost", () => {
-  const cluster = SimCluster.ready({ writeConcern: 1 });
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic({ writeConcern: 1 });
   stall(...cluster.followers());
   const waiter = leader.send(topic, "x");
   leader.stored(waiter);
@@ -142,10 +128,7 @@ test("write concern `leader` answers after the leader's own sync, and reports th
 });
 
 test("write concern `leader` reports a write as safe if the followers synced it first", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   stall(leader);
   const waiter = leader.send(topic, "x", { ack: "leader" });
   const { raft, log } = leader.replica;
@@ -158,10 +141,7 @@ test("write concern `leader` reports a write as safe if the followers synced it 
 });
 
 test("write concern `all` reports first that a write is committed, and later that every voter has it", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [first] = cluster.followers();
   first.kill();
   const waiter = leader.send(topic, "x", { ack: "all" });
@@ -187,10 +167,7 @@ test("write concern `all` reports both at once if every voter is running", () =>
 });
 
 test("a write concern above the majority waits for that number of voters", () => {
-  const cluster = SimCluster.ready({ voters: 5, writeConcern: 4 });
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic({ voters: 5, writeConcern: 4 });
   const [first, second, ...others] = cluster.followers();
   stall(first, second);
   const waiter = leader.send(topic, "x");
@@ -207,10 +184,7 @@ test("a write concern above the majority waits for that number of voters", () =>
 });
 
 test("a write concern below the majority waits for the majority", () => {
-  const cluster = SimCluster.ready({ voters: 5, writeConcern: 2 });
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic({ voters: 5, writeConcern: 2 });
   const [first, second, third] = cluster.followers();
   stall(first, second, third as SimMember);
   const waiter = leader.send(topic, "x");
@@ -225,10 +199,7 @@ test("a write concern below the majority waits for the majority", () => {
 });
 
 test("a leader that loses leadership answers requests that still wait for more nodes with what it knows", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [first] = cluster.followers();
   first.kill();
   const committed = leader.send(topic, "committed", { ack: "all" });

@@ -4,7 +4,7 @@
 import { expect, test } from "bun:test";
 import type { Result } from "../../../src/lib/result.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
@@ -64,10 +64,7 @@ test("a write that was not yet in the log of a deposed leader is redirected", ()
 });
 
 test("a deposed leader that knows its successor redirects writes that were not yet in its log", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const old = cluster.leader();
+  const { cluster, topic, leader: old } = clusterWithTopic();
   // The followers receive nothing from the leader, but the leader receives their messages.
   for (const other of cluster.followers()) cluster.network.block(old.id, other.id);
   old.disk.isStalled = true;

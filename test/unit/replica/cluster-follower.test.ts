@@ -4,7 +4,7 @@
 import { expect, test } from "bun:test";
 import type { Delivery } from "../../../src/replica/mod.ts";
 import { decodePeer } from "../../../src/replica/peer-codec.ts";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
 /** The position of the entries in an append message; undefined for other messages and for appends without entries. */
@@ -37,10 +37,7 @@ const untap = (node: SimMember): void => {
 test.each([0, 0.1, 0.3, 0.5, 0.8, 1])(
   "an append with a damaged entry is neither acknowledged nor stored, and is sent again (at %p)",
   (place) => {
-    const cluster = SimCluster.ready();
-    const topic = cluster.topic("t");
-    cluster.settle();
-    const leader = cluster.leader();
+    const { cluster, topic, leader } = clusterWithTopic();
     const [follower] = cluster.followers();
     const before = follower.replica.log.placedEnd;
     const damaged = damage(follower, place);
@@ -61,9 +58,7 @@ test.each([0, 0.1, 0.3, 0.5, 0.8, 1])(
 );
 
 test("an append that is too short or too long is ignored", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [first, second] = cluster.followers();
   const before = first.replica.log.placedEnd;
   first.transport.tap = (delivery) => {
@@ -87,10 +82,7 @@ test("an append that is too short or too long is ignored", () => {
 });
 
 test("an append of an earlier term is refused", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const old = cluster.leader();
+  const { cluster, topic, leader: old } = clusterWithTopic();
   const [follower, other] = cluster.followers();
   const held: Delivery[] = [];
   // The last messages of the old leader arrive only after another node has become leader.
@@ -122,10 +114,7 @@ test("an append of an earlier term is refused", () => {
 });
 
 test("an append that arrives twice is stored once", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [follower] = cluster.followers();
   const again: Delivery[] = [];
   follower.transport.tap = (delivery) => {
@@ -146,9 +135,7 @@ test("an append that arrives twice is stored once", () => {
 });
 
 test("all appends that arrive during a disk write share the next write and its sync", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [follower] = cluster.followers();
   follower.disk.isStalled = true;
   const before = follower.replica.raft.lastIndex;

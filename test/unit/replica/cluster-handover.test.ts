@@ -2,7 +2,7 @@
 // or does not respond.
 
 import { expect, test } from "bun:test";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
 /** Time in milliseconds that is too short for an election by timeout. */
@@ -142,9 +142,7 @@ test("a leader with a full disk hands over to a node with free space, and writes
 });
 
 test("a follower with a full disk delays no writes, and catches up when it has free space again", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [full] = cluster.followers();
   fillUp(full);
   let tries = 0;
@@ -170,10 +168,7 @@ test("a follower with a full disk delays no writes, and catches up when it has f
 });
 
 test("a leader whose disk does not respond hands over leadership, even with entries that it has not begun to write", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const stuck = cluster.leader();
+  const { cluster, topic, leader: stuck } = clusterWithTopic();
   stuck.disk.isStalled = true;
   const waiter = stuck.send(topic, "x");
   cluster.until(() => !stuck.replica.log.isIdle);
@@ -195,10 +190,7 @@ test("a leader whose disk does not respond hands over leadership, even with entr
 });
 
 test("a leader whose disk does not respond hands over to a node with a working disk", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const stuck = cluster.leader();
+  const { cluster, topic, leader: stuck } = clusterWithTopic();
   stuck.disk.isStalled = true;
   const waiter = stuck.send(topic, "x");
   cluster.until(() => cluster.live().some((node) => node !== stuck && node.replica.isLeading));

@@ -2,12 +2,10 @@
 
 import { expect, test } from "bun:test";
 import type { Result } from "../../../src/lib/result.ts";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 
 test("a linearizable read at a follower waits until the follower has applied everything committed before the read", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [follower] = cluster.followers();
   follower.disk.isStalled = true;
   cluster.produce(topic, "x");
@@ -38,10 +36,7 @@ test("a linearizable read sees every acknowledged write", () => {
 });
 
 test("a deposed leader answers no linearizable read", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const old = cluster.leader();
+  const { cluster, topic, leader: old } = clusterWithTopic();
   cluster.isolate(old);
   // The first read starts while the old leader still believes that it leads, the second one while another node is the
   // leader.
@@ -133,10 +128,7 @@ test("a ready node continues to serve committed records after the leader is gone
 });
 
 test("no node shows a record that is not committed", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [first, second] = cluster.followers();
   cluster.block(first, leader);
   cluster.block(second, leader);
@@ -147,9 +139,7 @@ test("no node shows a record that is not committed", () => {
 });
 
 test("a read that waits at a follower is answered when a record is committed there", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
+  const { cluster, topic } = clusterWithTopic();
   const [follower] = cluster.followers();
   let woken = 0;
   follower.broker.onRecords(topic, 0, 0, () => {

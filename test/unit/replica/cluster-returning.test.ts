@@ -2,17 +2,14 @@
 // because it no longer knows what it had acknowledged.
 
 import { expect, test } from "bun:test";
-import { SimCluster } from "../../support/sim/cluster.ts";
+import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 
 /** A cluster in which a write is on the leader and on one follower, which is then wiped; the other one lacks it. */
 function promiseLost(): {
   readonly cluster: SimCluster;
   readonly topic: number;
 } & Record<"leader" | "wiped" | "behind", SimCluster["nodes"][number]> {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [wiped, behind] = cluster.followers();
   behind.kill();
   leader.stored(leader.send(topic, "acknowledged"));
@@ -120,10 +117,7 @@ test("a voter that loses its disk repeatedly before it has caught up votes again
 });
 
 test("late messages of an earlier incarnation of a node are ignored", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [wiped, other] = cluster.followers();
   const held: Parameters<typeof leader.transport.forge>[0][] = [];
   leader.transport.tap = (delivery) => {
@@ -199,10 +193,7 @@ test("a node whose files contain another history than the leader's moves them aw
 });
 
 test("a follower recognises the old copy of a member that acknowledged a write 100 ms before it stopped", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const [copied] = cluster.followers();
   const copy = copied.disk.files.copy(2 ** 26);
   copied.restart();
@@ -220,10 +211,7 @@ test("a follower recognises the old copy of a member that acknowledged a write 1
 });
 
 test("a leader that stops remembers the last acknowledgement of each member", () => {
-  const cluster = SimCluster.ready();
-  const topic = cluster.topic("t");
-  cluster.settle();
-  const leader = cluster.leader();
+  const { cluster, topic, leader } = clusterWithTopic();
   const { raft, consensus, membership } = leader.replica;
   const { raftIndex } = leader.stored(leader.send(topic, "last"));
   cluster.until(() => raft.progress.values().every(({ matchIndex }) => matchIndex === raftIndex));

@@ -11,6 +11,7 @@ import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { SimCrash } from "./disk.ts";
 import { isSentOn, SimMember, TICK_MS } from "./member.ts";
 import { SimNetwork } from "./network.ts";
+import { waitFor } from "./requests.ts";
 
 /** Options of a simulated cluster. */
 export interface SimClusterOptions {
@@ -210,15 +211,7 @@ export class SimCluster {
 
   /** Runs the cluster until a promise settles. */
   wait<T>(answer: T | Promise<T>): T {
-    const done: T[] = [];
-    const failed: unknown[] = [];
-    Promise.resolve(answer).then(
-      (value) => done.push(value),
-      (error: unknown) => failed.push(error),
-    );
-    this.until(() => done.length + failed.length > 0);
-    if (failed.length > 0) throw failed[0];
-    return done[0] as T;
+    return waitFor(this, answer);
   }
 
   /** The value of a result that must be a success. */

@@ -6,7 +6,6 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
-import type { ProduceRequest } from "../../../src/model/produce.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { Node } from "../../../src/node/mod.ts";
 import type { Clock, Replica } from "../../../src/replica/mod.ts";
@@ -16,6 +15,7 @@ import type { SimCluster } from "./cluster.ts";
 import type { SimDirectory } from "./directory.ts";
 import { SimDisk } from "./disk.ts";
 import { BROKER_LIMITS } from "./limits.ts";
+import { type ProduceFields, produceRequest } from "./requests.ts";
 
 const LIMITS: LogLimits = {
   segmentBytes: 1 << 16,
@@ -284,28 +284,9 @@ export class SimMember {
   // -- Methods with which tests send requests and inspect the node
 
   /** Sends a produce request and returns its id (`waiter`). An immediate error is also recorded in `outcomes`. */
-  send(
-    topicId: number,
-    body: Uint8Array | string,
-    fields: Partial<Omit<ProduceRequest, "idempotencyKey" | "key">> & {
-      readonly idempotencyKey?: string;
-    } = {},
-  ): number {
+  send(topicId: number, body: Uint8Array | string, fields: ProduceFields = {}): number {
     const waiter = this.#cluster.nextWaiter();
-    const { idempotencyKey: key } = fields;
-    const refused = this.broker.produce(waiter, {
-      topicId,
-      ack: "configured",
-      partition: 0,
-      expectedOffset: -1,
-      headers: undefined,
-      ranges: undefined,
-      count: 1,
-      ...fields,
-      body: typeof body === "string" ? new TextEncoder().encode(body) : body,
-      key: undefined,
-      idempotencyKey: key === undefined ? undefined : new TextEncoder().encode(key),
-    });
+    const refused = this.broker.produce(waiter, produceRequest(topicId, body, fields));
     if (refused !== undefined) this.#reply(waiter, { refused });
     return waiter;
   }

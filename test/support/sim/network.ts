@@ -171,11 +171,6 @@ export class SimNetwork {
     return this.#streams[this.#prng.below(length)];
   }
 
-  /** Number of network events, such as deliveries, that `step` could run now. */
-  get deliverable(): number {
-    return this.#acts().length;
-  }
-
   /** Time of the next possible event. */
   get nextMs(): number {
     let next = NEVER;

@@ -9,13 +9,14 @@ import { Prng } from "../../../src/lib/prng.ts";
 import type { Result } from "../../../src/lib/result.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
-import type { ProduceRequest, ProduceSink } from "../../../src/model/produce.ts";
+import type { ProduceSink } from "../../../src/model/produce.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import type { NodeTuning } from "../../../src/node/mod.ts";
 import { Node } from "../../../src/node/mod.ts";
 import { noPeers, type Replica } from "../../../src/replica/mod.ts";
 import { SimDisk, type SimDiskOptions } from "./disk.ts";
 import { BROKER_LIMITS, liveOf } from "./limits.ts";
+import { type ProduceFields, produceRequest, waitFor } from "./requests.ts";
 
 /** The reply to a produce request. */
 export type ProduceOutcome =
@@ -170,15 +171,7 @@ export class SimNode {
 
   /** Runs the node until a promise settles. */
   wait<T>(answer: T | Promise<T>): T {
-    const done: T[] = [];
-    const failed: unknown[] = [];
-    Promise.resolve(answer).then(
-      (value) => done.push(value),
-      (error: unknown) => failed.push(error),
-    );
-    this.until(() => done.length + failed.length > 0);
-    if (failed.length > 0) throw failed[0];
-    return done[0] as T;
+    return waitFor(this, answer);
   }
 
   /** The value of a result that must be a success. */
@@ -201,31 +194,9 @@ export class SimNode {
   }
 
   /** Sends a produce request and returns its id (`waiter`). An immediate error is also recorded in `outcomes`. */
-  send(
-    topicId: number,
-    body: Uint8Array | string,
-    fields: Partial<Omit<ProduceRequest, "idempotencyKey" | "key">> & {
-      readonly idempotencyKey?: string;
-      readonly key?: string;
-    } = {},
-  ): number {
+  send(topicId: number, body: Uint8Array | string, fields: ProduceFields = {}): number {
     const waiter = this.#nextWaiter++;
-    const bytes = (text: string | undefined): Uint8Array | undefined =>
-      text === undefined ? undefined : new TextEncoder().encode(text);
-    const request = {
-      topicId,
-      ack: "configured" as const,
-      partition: 0,
-      expectedOffset: -1,
-      headers: undefined,
-      ranges: undefined,
-      count: 1,
-      ...fields,
-      body: typeof body === "string" ? new TextEncoder().encode(body) : body,
-      key: bytes(fields.key),
-      idempotencyKey: bytes(fields.idempotencyKey),
-    };
-    const refused = this.broker.produce(waiter, request);
+    const refused = this.broker.produce(waiter, produceRequest(topicId, body, fields));
     if (refused !== undefined) this.outcomes.set(waiter, { refused });
     return waiter;
   }

@@ -2,28 +2,15 @@
 // of them.
 
 import { describe, expect, test } from "bun:test";
-import { createRaft, type RaftState, step } from "../../../src/raft/mod.ts";
+import { type RaftState, step } from "../../../src/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
+import { nodeOf } from "../../raft/node.ts";
 
-const alone = (over: Partial<Parameters<typeof createRaft>[0]> = {}): RaftState =>
-  createRaft({
-    nodeId: "a",
+const alone = (over: Parameters<typeof nodeOf>[0] = {}): RaftState =>
+  nodeOf({
     configuration: membersAre(["a"]),
-    configurationIndex: 0,
-    term: 4,
     vote: "a",
-    commitIndex: 7,
-    appliedIndex: 7,
-    lastIndex: 10,
-    runs: [
-      { index: 1, term: 1 },
-      { index: 9, term: 4 },
-    ],
-    electionTicks: 10,
-    heartbeatTicks: 2,
-    random: 0,
-    isFenced: false,
     inflightBytesMax: 1 << 20,
     inflightMessagesMax: 8,
     ...over,

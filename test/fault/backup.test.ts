@@ -17,7 +17,7 @@ import { join } from "node:path";
 import { NodeFiles } from "../../src/io/mod.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { readManifest } from "../../src/log/format/manifest.ts";
-import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { testDirectory } from "../support/disk/test-directory.ts";
 import { expectKept, hashOf, MISSING, run } from "../support/process/backup.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { makeTopic, names, store, valuesOf } from "../support/process/cluster-client.ts";
@@ -107,7 +107,7 @@ async function readWhole(url: string): Promise<readonly string[]> {
 test(
   "a backup of a busy node contains all acknowledged writes, and the restored node accepts writes and survives a kill",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     await using node = await startNode({ dataDir: join(path, "source"), env: SMALL_SEGMENTS });
     await createTopic(node.url, TOPIC, 1);
     const busy = new Busy(node.url, 60_000);
@@ -152,7 +152,6 @@ test(
     const text = await (await call(node.url, "/metrics")).text();
     expect(text).toContain(`ayder_backups_finished_total ${ROUNDS}`);
     expect(text).toContain("ayder_backups_running 0");
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -160,7 +159,7 @@ test(
 test(
   "a backup after reclaiming contains the archived records, and restores to the same state hash",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     const env = { ...SMALL_SEGMENTS, RF_SEGMENTS_KEPT: "1" };
     await using node = await startNode({ dataDir: join(path, "source"), env });
     await createTopic(node.url, TOPIC, 1);
@@ -201,7 +200,6 @@ test(
     expect(await logOf(other.url)).not.toBe(log);
     await expectKept(other.url, TOPIC, stored);
     await other.kill("SIGKILL");
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -209,7 +207,7 @@ test(
 test(
   "a stopped node is backed up from its directory, unless a record is damaged",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     const dataDir = join(path, "source");
     const node = await startNode({ dataDir, env: SMALL_SEGMENTS });
     await createTopic(node.url, TOPIC, 1);
@@ -295,7 +293,6 @@ test(
       const refusedNext = await run("backup", from ?? again?.url ?? "", next, "--since", partial);
       expect(refusedNext.code).toBe(WRONG_ARGUMENTS);
     }
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -303,7 +300,7 @@ test(
 test(
   "a restore refuses a truncated or damaged backup and a directory that is not empty, and leaves no files",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     const file = join(path, "whole");
     {
       await using node = await startNode({ dataDir: join(path, "source"), env: SMALL_SEGMENTS });
@@ -358,7 +355,6 @@ test(
     expect(readdirSync(directory)).toContain("lost+found");
     await using restored = await startNode({ dataDir: directory, env: SMALL_SEGMENTS });
     expect((await readAll(restored.url, TOPIC, 0)).length).toBe(60);
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -366,7 +362,7 @@ test(
 test(
   "a client that disconnects during a backup aborts only that backup",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     await using node = await startNode({ dataDir: path, env: SMALL_SEGMENTS });
     await createTopic(node.url, TOPIC, 1);
     const batch = Array.from({ length: 50 }, (_, i) => `${i}`.padEnd(10_000, "."));
@@ -388,7 +384,6 @@ test(
     expect((await run("backup", node.url, file)).code).toBe(0);
     const text = await (await call(node.url, "/metrics")).text();
     expect(text).toContain("ayder_backups_failed_total 5");
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -396,7 +391,7 @@ test(
 test(
   "a cluster that lost all disks is restored node by node from the backup of a follower",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     await using cluster = await startCluster({ env: SMALL_SEGMENTS });
     await makeTopic(cluster, TOPIC);
     const [follower] = await cluster.followers();
@@ -454,7 +449,6 @@ test(
       await expectKept(node.url, TOPIC, before);
       expect((await valuesOf(node, TOPIC)).slice(-20)).toEqual([...names("after", 20)]);
     }
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -462,7 +456,7 @@ test(
 test(
   "a partitioned member refuses a backup, unless it is asked with local consistency",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     await using cluster = await startCluster({ env: SMALL_SEGMENTS, network: "namespaces" });
     await makeTopic(cluster, TOPIC);
     await store(cluster, TOPIC, names("before", 20));
@@ -486,7 +480,6 @@ test(
     expect(local.code, local.text).toBe(0);
     const leader = await cluster.leader();
     expect(local.json.applied_index).toBeLessThan((await leader.stateHash())?.index ?? 0);
-    clean();
   },
   TEST_MS_MAX,
 );
@@ -494,7 +487,7 @@ test(
 test(
   "killing the node, the backup or the restore halfway loses only the unfinished file or directory",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     const dataDir = join(path, "source");
     const file = join(path, "backup");
     const directory = join(path, "restored");
@@ -544,7 +537,6 @@ test(
     expect((await run("restore", file, directory)).code).toBe(0);
     await using other = await startNode({ dataDir: directory, env: SMALL_SEGMENTS });
     await expectKept(other.url, TOPIC, stored);
-    clean();
   },
   TEST_MS_MAX,
 );

@@ -6,6 +6,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { ProofReport } from "../../src/proof/mod.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { testDirectory } from "../support/disk/test-directory.ts";
 import { program, waitUntil, within } from "../support/process/node.ts";
 import { processesOf } from "../support/process/processes-of.ts";
 
@@ -143,7 +144,7 @@ test(
   "ayder prove leaves no process behind when it is killed, and no directory either when it is interrupted",
   async () => {
     for (const signal of ["SIGINT", "SIGTERM", "SIGKILL"] as const) {
-      const { path, clean } = temporaryDirectory();
+      const path = testDirectory();
       const child = start(["--cluster", "3"], path);
       await waitUntil("the nodes run", () => processesOf(path).length === 3);
       const [scratch = ""] = readdirSync(path);
@@ -157,7 +158,6 @@ test(
         expect({ signal, code, left: readdirSync(path) }).toEqual({ signal, code: 1, left: [] });
         expect(JSON.parse(await child.stdout.text())).toMatchObject({ ok: false });
       }
-      clean();
     }
   },
   TEST_MS_MAX,
@@ -166,13 +166,12 @@ test(
 test(
   "--keep leaves the data directory of the node",
   async () => {
-    const { path, clean } = temporaryDirectory();
+    const path = testDirectory();
     const child = start(["--keep"], path);
     await child.exited;
     const [scratch = ""] = readdirSync(path);
 
     expect(existsSync(join(path, scratch, "node1", "manifest"))).toBe(true);
-    clean();
   },
   TEST_MS_MAX,
 );

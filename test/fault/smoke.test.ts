@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { hasTools, isLongRun } from "../support/available.ts";
 import { LIES, type Lie, lyingProxy } from "../support/defects/lying-proxy.ts";
-import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { testDirectory } from "../support/disk/test-directory.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { freePorts } from "../support/process/network.ts";
 import { program, startNode } from "../support/process/node.ts";
@@ -37,7 +37,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test.if(isLongRun)(
     "passes twice on the same node",
     async () => {
-      const { path: dataDir, clean } = temporaryDirectory();
+      const dataDir = testDirectory();
       await using node = await startNode({ dataDir });
 
       for (let time = 0; time < 2; time++) {
@@ -48,7 +48,6 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
         expect(code).toBe(0);
         expect(lines.filter((line) => line.startsWith("ok ")).length).toBeGreaterThan(70);
       }
-      clean();
     },
     TEST_MS_MAX,
   );
@@ -56,7 +55,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test(
     `passes on a node that it kills ${SMOKE_ROUNDS} times in the middle of writes`,
     async () => {
-      const { path: dataDir, clean } = temporaryDirectory();
+      const dataDir = testDirectory();
       const [port] = freePorts("127.0.0.1", 1);
       const words = [...program, "--port", String(port), "--data", dataDir];
 
@@ -70,7 +69,6 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
       const kills = lines.filter((line) => line.includes("ready after SIGKILL"));
       expect(kills).toHaveLength(Number(SMOKE_ROUNDS));
       console.log(`smoke: ${lines.find((line) => line.includes("kills: none of"))}`);
-      clean();
     },
     TEST_MS_MAX,
   );
@@ -119,7 +117,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test.if(isLongRun)(
     "fails on a node that drops a record and that loses all data in a kill",
     async () => {
-      const { path, clean } = temporaryDirectory();
+      const path = testDirectory();
       const [port] = freePorts("127.0.0.1", 1);
       const words = [...program, "--port", String(port), "--data", path].map((word) => `'${word}'`);
       const proxy = lyingProxy(`http://127.0.0.1:${port}`, "drops_a_record");
@@ -135,7 +133,6 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
       expect(failed).toContain("FAIL  round 1: an old key is still a duplicate");
       expect(lines.at(-1)).toMatch(/^BROKER SMOKE TEST: \d+ OF \d+ CHECKS FAILED$/);
       expect(code).toBe(1);
-      clean();
     },
     TEST_MS_MAX,
   );
@@ -143,7 +140,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test.if(isLongRun).each([...LIES])(
     "fails on a node that %s",
     async (lie) => {
-      const { path: dataDir, clean } = temporaryDirectory();
+      const dataDir = testDirectory();
       await using node = await startNode({ dataDir });
       const proxy = lyingProxy(node.url, lie);
 
@@ -153,7 +150,6 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
       expect(failed).toContain(`FAIL  ${NOTICED[lie]}`);
       expect(lines.at(-1)).toMatch(/^BROKER SMOKE TEST: \d+ OF \d+ CHECKS FAILED$/);
       expect(code).toBe(1);
-      clean();
     },
     TEST_MS_MAX,
   );

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { hasTools, isAvailable } from "../support/available.ts";
+import { hasPythonRequests, hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { startNode } from "../support/process/node.ts";
 
@@ -23,12 +23,7 @@ const LANGUAGES: readonly Language[] = [
     name: "python",
     file: "client.py",
     command: ["python3", "-u"],
-    isInstalled: () =>
-      hasTools("python3") &&
-      isAvailable(
-        "requests for Python",
-        Bun.spawnSync(["python3", "-c", "import requests"]).success,
-      ),
+    isInstalled: hasPythonRequests,
     main: `
 seen = set()
 def handle(message):

@@ -13,10 +13,10 @@ import {
   valuesOf,
 } from "../support/process/cluster-client.ts";
 import {
+  type EntryInFile,
+  entriesWithRecords,
   garble,
-  type StoredEntry,
   snapshot,
-  storedWrites,
 } from "../support/process/data-directory.ts";
 import { runCommand, SMALL_SEGMENTS, within } from "../support/process/node.ts";
 
@@ -26,14 +26,8 @@ const TOPIC = "damage";
 /** Exit status of `log_corrupt`. */
 const CORRUPT = 3;
 
-/** The log entries on a node's disk that contain records, with their file and position. */
-const entriesOf = (node: ClusterNode): readonly (StoredEntry & { readonly path: string })[] =>
-  storedWrites(node.dataDir).flatMap(({ path, entries }) =>
-    entries.filter((entry) => entry.records > 0).map((entry) => ({ ...entry, path })),
-  );
-
 /** Inverts a byte in the values of an entry. */
-function damage(entry: (StoredEntry & { readonly path: string }) | undefined): void {
+function damage(entry: EntryInFile | undefined): void {
   if (entry === undefined) throw new Error("There is no entry to damage");
   garble(entry.path, entry.position + entry.bytes - 100, 1);
 }
@@ -70,7 +64,7 @@ async function whole(cluster: Cluster): Promise<void> {
 test("a follower repairs a damaged sealed segment from a peer while it runs", async () => {
   const { cluster, follower } = await withStoppedFollower();
   await using _ = cluster;
-  const [first] = entriesOf(follower);
+  const [first] = entriesWithRecords(follower.dataDir);
   damage(first);
   follower.start();
   await cluster.ready();
@@ -103,7 +97,7 @@ test("a follower with a damaged newest segment has no vote until a peer has repa
   const { cluster, follower } = await withStoppedFollower();
   await using _ = cluster;
   // Damage the fifth record from the end. The later writes prove that it was durable, so it is not a torn write.
-  const entry = entriesOf(follower).at(-5);
+  const entry = entriesWithRecords(follower.dataDir).at(-5);
   damage(entry);
 
   follower.start();
@@ -189,7 +183,7 @@ test("a single node with a damaged sealed segment serves all other records and k
   await fill(cluster, TOPIC, 3 << 20);
   await store(cluster, TOPIC, names("last", 5));
   await node.kill("SIGTERM");
-  const entries = entriesOf(node);
+  const entries = entriesWithRecords(node.dataDir);
 
   // The segment is sealed, so only a read finds the damage.
   damage(entries[0]);
@@ -210,7 +204,7 @@ test("a single node with damage in its newest records refuses to start and chang
   await makeTopic(cluster, TOPIC);
   await store(cluster, TOPIC, names("last", 20));
   await node.kill("SIGTERM");
-  damage(entriesOf(node)[5]);
+  damage(entriesWithRecords(node.dataDir)[5]);
   const before = snapshot(node.dataDir);
 
   await refuses(node);

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { recordValue } from "../support/judge/log-oracle.ts";
 import {
+  entriesWithRecords,
   garble,
   type StoredEntry,
   type StoredWrite,
@@ -38,14 +39,6 @@ async function write(node: RunningNode, count: number, bytes: number): Promise<v
     expect(reply).toMatchObject({ status: 200, offset: i });
   }
 }
-
-/** The log entries in a data directory that contain records, with their file and position. */
-const entriesWithRecords = (
-  dataDir: string,
-): readonly (StoredEntry & { readonly path: string })[] =>
-  storedWrites(dataDir).flatMap(({ path, entries }) =>
-    entries.filter((entry) => entry.records > 0).map((entry) => ({ ...entry, path })),
-  );
 
 /**
  * Kills a node right after a reply, until no later write frame marks the last write as synced. The next start must then

@@ -93,6 +93,15 @@ export function storedWrites(dataDir: string): readonly StoredWrite[] {
   return names.sort().flatMap((name) => writesOf(join(dataDir, name)));
 }
 
+/** An entry with the path of its segment file. */
+export type EntryInFile = StoredEntry & { readonly path: string };
+
+/** The log entries in a data directory that contain records, with their file and position. */
+export const entriesWithRecords = (dataDir: string): readonly EntryInFile[] =>
+  storedWrites(dataDir).flatMap(({ path, entries }) =>
+    entries.filter((entry) => entry.records > 0).map((entry) => ({ ...entry, path })),
+  );
+
 function writesOf(path: string): StoredWrite[] {
   const bytes = readFileSync(path);
   const view = viewOf(bytes);

@@ -23,6 +23,22 @@ test("a linearizable read at a follower waits until the follower has applied eve
   expect(follower.texts(topic)).toEqual(["x"]);
 });
 
+test("a linearizable read that waits for a later entry is still answered after an earlier read was", () => {
+  const { cluster, topic } = clusterWithTopic();
+  const [follower] = cluster.followers();
+  const seen: string[][] = [];
+  follower.disk.isStalled = true;
+  for (const text of ["x", "y"]) {
+    cluster.produce(topic, text);
+    follower.replica.reads.barrier(60_000, () => seen.push([...follower.texts(topic)]));
+    cluster.pass(200);
+  }
+  follower.disk.isStalled = false;
+  cluster.pass(200);
+
+  expect(seen).toEqual([["x"], ["x", "y"]]);
+});
+
 test("a linearizable read sees every acknowledged write", () => {
   const cluster = SimCluster.ready();
   const topic = cluster.topic("t");

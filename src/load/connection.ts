@@ -14,7 +14,7 @@ export interface Run {
   readonly work: Work;
   readonly tally: Tally;
   readonly pacer: Pacer;
-  /** False once the run has ended. Connections that close afterwards are not errors. */
+  /** Whether the load test is still running. Connections that close after its end do not count as errors. */
   isOpen: boolean;
 }
 
@@ -69,7 +69,7 @@ export class Outbox {
 
   /** Writes `bytes` as far as the kernel accepts them. Must not be called while `isBlocked`. The bytes are not copied. */
   write(bytes: Uint8Array): void {
-    // The length is required: Bun 1.4 rejects an offset without it.
+    // In Bun 1.4, `socket.write` rejects an offset that comes without a length, so pass both.
     const taken = this.#socket?.write(bytes, 0, bytes.length) ?? bytes.length;
     // A negative result means that the socket is closed. `closed` is then called and counts the request in flight as
     // failed.

@@ -42,7 +42,7 @@ export const emptyRequest = (): ProduceRequest => ({
   count: 1,
 });
 
-/** A record as the node itself writes it, in a transaction or as a copy. */
+/** A record that the node encodes itself: part of a transaction, or a copy of a stored record. */
 export interface PlainRecord {
   readonly key: Uint8Array | undefined;
   readonly headers: Uint8Array | undefined;

@@ -331,7 +331,10 @@ export class Replica {
     return true;
   }
 
-  /** This node runs on an old copy of its data and does not know its later votes. A new incarnation has not voted yet. */
+  /**
+   * Gives this node a new incarnation id, under which it has never voted. A node that starts from an old copy of its data directory
+   * needs one, because it may have forgotten votes.
+   */
   #reincarnate(): void {
     if (!this.#isOver()) return;
     this.log.reincarnate({

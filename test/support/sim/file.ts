@@ -16,7 +16,7 @@ function areZeros(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** A file on a simulated medium. */
+/** A file on a simulated disk. */
 export class SimFile {
   readonly #sectorBytes: number;
   /** The content that readers see; zeros after `#size`. */

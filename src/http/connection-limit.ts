@@ -15,6 +15,10 @@ const SAY_INTERVAL_MS = 10_000;
 export interface ListenerPort {
   /** The limit of file descriptors for the process, of all kinds. */
   readonly descriptorsMax: number;
+  /** Whether new connections are accepted. The socket stops by itself when the process has no free descriptor. */
+  readonly isAccepting: boolean;
+  /** Number of times that the process had no free descriptor, so that waiting connections were closed. */
+  readonly shortages: number;
   /** Number of open connections, accurate to a few dozen. */
   connections(): number;
   /** Starts or stops accepting connections. New connections wait in the kernel meanwhile. Returns whether that succeeded. */
@@ -33,7 +37,8 @@ export class ConnectionLimit {
   readonly #listener: ListenerPort;
   readonly #logger: Logger;
   readonly #now: () => number;
-  #isAccepting = true;
+  #isFull = false;
+  #shortages = 0;
   #nextLookMs = 0;
   #nextSayMs = 0;
 
@@ -62,14 +67,16 @@ export class ConnectionLimit {
     const connections = this.#listener.connections();
     const endedMs = this.#now();
     this.#nextLookMs = endedMs + (endedMs - startedMs) * LOOK_COST_FACTOR;
+    if (this.#listener.shortages > this.#shortages)
+      this.#logger.warn("descriptors_exhausted", { descriptors: this.#listener.descriptorsMax });
+    this.#shortages = this.#listener.shortages;
     const mayAccept = connections < this.connectionsMax;
-    if (mayAccept === this.#isAccepting) return;
-    if (!this.#listener.setAccepting(mayAccept)) {
+    if (mayAccept !== this.#listener.isAccepting && !this.#listener.setAccepting(mayAccept)) {
       this.#say("connections_unbounded", connections, endedMs);
       return;
     }
-    this.#isAccepting = mayAccept;
-    if (!mayAccept) this.#say("connections_full", connections, endedMs);
+    if (!mayAccept && !this.#isFull) this.#say("connections_full", connections, endedMs);
+    this.#isFull = !mayAccept;
   }
 
   #say(event: string, connections: number, nowMs: number): void {

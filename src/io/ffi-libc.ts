@@ -10,6 +10,8 @@ const LIBRARY_NAMES = [
 ];
 
 const SYMBOLS = {
+  accept: { args: ["i32", "ptr", "ptr"], returns: "i32" },
+  dup3: { args: ["i32", "i32", "i32"], returns: "i32" },
   flock: { args: ["i32", "i32"], returns: "i32" },
   memfd_create: { args: ["ptr", "u32"], returns: "i32" },
   getpeername: { args: ["i32", "ptr", "ptr"], returns: "i32" },
@@ -34,6 +36,7 @@ const SCHED_SETATTR = process.arch === "arm64" ? 274 : 314;
 // These Linux constants have the same values on x64 and arm64.
 const LOCK_EX_NB = 2 | 4;
 const MFD_CLOEXEC = 1;
+const O_CLOEXEC = 0o200_0000;
 const AF_UNIX = 1;
 const AF_INET = 2;
 const AF_INET6 = 10;
@@ -69,6 +72,10 @@ export interface Libc {
   sendDatagram(path: string, text: string): number;
   /** The port on which a descriptor listens for connections; 0 when it is something else. */
   listeningPort(descriptor: number): number;
+  /** Accepts a connection that waits at a non-blocking listening socket. */
+  accept(descriptor: number): number;
+  /** Makes the open descriptor `target` refer to the same file or socket as `source`, in one step. */
+  duplicate(source: number, target: number): number;
   /** The port at the other end of a connection; 0 when the descriptor is something else. */
   peerPort(descriptor: number): number;
   /** Sends a text of at most 1,000 bytes over a connection, if the kernel takes it at once. */
@@ -101,6 +108,10 @@ function portIn(address: DataView): number {
   return family === AF_INET || family === AF_INET6 ? address.getUint16(2) : 0;
 }
 
+/** The milliseconds in a `struct timespec`, which consists of seconds and nanoseconds. */
+const msAt = (times: DataView, at: number): number =>
+  Number(times.getBigInt64(at, true)) * 1000 + Number(times.getBigInt64(at + 8, true)) / 1e6;
+
 /** A classic BPF program: pairs of operation and number. */
 type BpfProgram = readonly (readonly [number, number])[];
 
@@ -130,7 +141,7 @@ export function loadLibc(): Libc {
 function load(): Libc {
   const symbols = openFirst();
   const { flock, memfd_create, socketpair, getsockopt, getsockname, setsockopt } = symbols;
-  const { getpeername, syscall } = symbols;
+  const { accept, dup3, getpeername, syscall } = symbols;
   const { poll, write, socket, sendto, close, clock_gettime, _exit, __errno_location } = symbols;
   const times = new DataView(new ArrayBuffer(1024));
   // The error number is read right after the failed call, before another call can overwrite it.
@@ -170,6 +181,8 @@ function load(): Libc {
       close(descriptor);
       return Math.min(result, 0);
     },
+    accept: (descriptor) => outcome(accept(descriptor, null, null)),
+    duplicate: (source, target) => outcome(dup3(source, target, O_CLOEXEC)),
     peerPort: (descriptor) => {
       const pinned = new DataView(new ArrayBuffer(1024));
       pinned.setUint32(512, 512, true);
@@ -218,10 +231,7 @@ function load(): Libc {
     suspendedMs: () => {
       clock_gettime(CLOCK_MONOTONIC, ptr(times));
       clock_gettime(CLOCK_BOOTTIME, ptr(times, 16));
-      // struct timespec: seconds and nanoseconds.
-      const msAt = (at: number): number =>
-        Number(times.getBigInt64(at, true)) * 1000 + Number(times.getBigInt64(at + 8, true)) / 1e6;
-      return msAt(16) - msAt(0);
+      return msAt(times, 16) - msAt(times, 0);
     },
     schedule: (thread, attributes) => outcome(syscall(SCHED_SETATTR, thread, ptr(attributes), 0)),
     exitNow: (status) => _exit(status),

@@ -7,7 +7,6 @@ import {
   fsyncSync,
   ftruncateSync,
   mkdirSync,
-  openSync,
   readdirSync,
   readSync,
   renameSync,
@@ -19,6 +18,7 @@ import {
 import { join } from "node:path";
 import { assert } from "../lib/assert.ts";
 import { FileError, type Files } from "../log/mod.ts";
+import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { asReadError, attempt } from "./file-errors.ts";
 
 /** Files in the data directory that belong to this module, and that `list` leaves out. */
@@ -57,7 +57,7 @@ export class NodeFiles implements Files {
 
   list(): string[] {
     return attempt(`list ${this.#directory}`, () =>
-      readdirSync(this.#directory, { withFileTypes: true })
+      withDescriptor(() => readdirSync(this.#directory, { withFileTypes: true }))
         .filter(
           (entry) => !entry.isDirectory() && entry.name !== LOCK_NAME && entry.name !== ROOM_NAME,
         )
@@ -83,7 +83,9 @@ export class NodeFiles implements Files {
   map(name: string): Uint8Array | undefined {
     const size = this.size(name) ?? 0;
     if (size === 0 || !this.#isReadable(name, size)) return undefined;
-    return attempt(`map ${name}`, () => Bun.mmap(this.#path(name), { shared: true }));
+    return attempt(`map ${name}`, () =>
+      withDescriptor(() => Bun.mmap(this.#path(name), { shared: true })),
+    );
   }
 
   /**
@@ -102,14 +104,14 @@ export class NodeFiles implements Files {
   }
 
   create(name: string): void {
-    attempt(`create ${name}`, () => closeSync(openSync(this.#path(name), "wx", FILE_MODE)));
+    attempt(`create ${name}`, () => closeSync(openDescriptor(this.#path(name), "wx", FILE_MODE)));
   }
 
   write(name: string, position: number, bytes: Uint8Array): void {
     attempt(`write ${bytes.length} bytes at ${position} of ${name}`, () => {
       let descriptor = this.#unsynced.get(name);
       if (descriptor === undefined) {
-        descriptor = openSync(this.#path(name), "r+");
+        descriptor = openDescriptor(this.#path(name), "r+");
         this.#unsynced.set(name, descriptor);
       }
       writeFully(descriptor, bytes, 0, bytes.length, position);
@@ -176,7 +178,7 @@ export class NodeFiles implements Files {
     const path = this.#path(ROOM_NAME);
     if (this.#writesInPlace || existsSync(path) || this.freeBytes() < 8 * ROOM_BYTES) return;
     attempt(`write ${ROOM_NAME}`, () => {
-      const descriptor = openSync(path, "wx", FILE_MODE);
+      const descriptor = openDescriptor(path, "wx", FILE_MODE);
       try {
         // Write random bytes: on a compressing file system, zeros would reserve almost no space.
         const bytes = new Uint8Array(RANDOM_BYTES_MAX);
@@ -205,7 +207,7 @@ export class NodeFiles implements Files {
   }
 
   #with<T>(name: string, flags: "r" | "r+", use: (descriptor: number) => T): T {
-    const descriptor = openSync(this.#path(name), flags);
+    const descriptor = openDescriptor(this.#path(name), flags);
     try {
       return use(descriptor);
     } finally {
@@ -267,7 +269,7 @@ function readFully(descriptor: number, into: Uint8Array, position: number): numb
 }
 
 function syncDirectoryAt(path: string): void {
-  const descriptor = openSync(path, "r");
+  const descriptor = openDescriptor(path, "r");
   try {
     fsyncSync(descriptor);
   } finally {
@@ -277,7 +279,7 @@ function syncDirectoryAt(path: string): void {
 
 /** Returns `name` if the folder has no such file, or else `name` with the first unused number appended. */
 function freeName(folder: string, name: string): string {
-  const taken = new Set(readdirSync(folder));
+  const taken = new Set(withDescriptor(() => readdirSync(folder)));
   if (!taken.has(name)) return name;
   for (let number = 1; number < QUARANTINE_NAMES_MAX; number += 1) {
     if (!taken.has(`${name}.${number}`)) return `${name}.${number}`;

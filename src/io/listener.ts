@@ -1,7 +1,8 @@
 // The port on which this process listens: counts its connections, and can stop the kernel from accepting more. Bun offers
 // neither. Connections are counted by the open descriptors of the process, without those of the log's files.
 
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { closeSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { spareDescriptors, withDescriptor } from "./descriptors.ts";
 import { type Libc, loadLibc } from "./ffi-libc.ts";
 import { OpenFile } from "./open-file.ts";
 
@@ -9,11 +10,16 @@ const DESCRIPTORS = "/proc/self/fd";
 const CONTINUE = "HTTP/1.1 100 Continue\r\n\r\n";
 /** Number of clients whose connection `sendContinue` remembers. */
 const REMEMBERED_MAX = 1024;
+/** Spare descriptors for the log: at most this number, and at most this share of all descriptors. */
+const SPARES_MAX = 128;
+const SPARES_SHARE = 1 / 16;
 
 /** The port on which this process listens, with one socket or with several that share it. */
 export class Listener {
   /** Limit of open descriptors of the process, of all kinds. */
   readonly descriptorsMax: number;
+  /** Number of times that connections had taken all descriptors, so that the spare ones were freed. */
+  shortages = 0;
   readonly #libc: Libc;
   readonly #port: number;
   /** The sockets that get new connections. */
@@ -28,8 +34,41 @@ export class Listener {
     this.#libc = libc;
     this.#port = port;
     this.#sockets = sockets;
-    this.#others = countDescriptors() - OpenFile.count;
     this.descriptorsMax = readDescriptorsMax();
+    this.#holdSpares();
+    this.#others = countDescriptors() - OpenFile.count - spareDescriptors.count;
+    spareDescriptors.onShortage = () => this.#freeSpares();
+  }
+
+  #holdSpares(): void {
+    spareDescriptors.fill(Math.min(SPARES_MAX, this.descriptorsMax * SPARES_SHARE));
+  }
+
+  /**
+   * Stops accepting connections and frees the spare descriptors. Closes the connections that wait to be accepted, because they
+   * would take the freed descriptors.
+   */
+  #freeSpares(): void {
+    const libc = this.#libc;
+    const spares = spareDescriptors.take();
+    const placeholder = spares.pop();
+    if (placeholder === undefined) return;
+    this.shortages += 1;
+    // HTTP threads keep calling accept(2) meanwhile. So each socket moves to a spare descriptor, and they find /dev/null in its place.
+    const moved: { readonly socket: number; readonly spare: number }[] = [];
+    for (const socket of this.setAccepting(false) ? this.#sockets : []) {
+      const spare = spares.at(-1);
+      if (spare === undefined || libc.duplicate(socket, spare) < 0) break;
+      spares.pop();
+      libc.duplicate(placeholder, socket);
+      moved.push({ socket, spare });
+    }
+    for (const spare of [placeholder, ...spares]) closeSync(spare);
+    for (const { socket, spare } of moved) {
+      for (let next = libc.accept(spare); next >= 0; next = libc.accept(spare)) closeSync(next);
+      libc.duplicate(spare, socket);
+      closeSync(spare);
+    }
   }
 
   /**
@@ -47,9 +86,18 @@ export class Listener {
     }
   }
 
-  /** Number of open connections. Other descriptors that the process opens from time to time can make it wrong by a few dozen. */
+  /** Whether new connections are accepted. */
+  get isAccepting(): boolean {
+    return this.#isAccepting;
+  }
+
+  /**
+   * Number of open connections. Other descriptors that the process opens from time to time can make it wrong by a few dozen.
+   * If no descriptor is free, stops accepting connections and frees the spare descriptors.
+   */
   connections(): number {
-    return Math.max(0, countDescriptors() - OpenFile.count - this.#others);
+    if (countDescriptors() >= this.descriptorsMax) this.#freeSpares();
+    return Math.max(0, countDescriptors() - OpenFile.count - spareDescriptors.count - this.#others);
   }
 
   /**
@@ -57,6 +105,7 @@ export class Listener {
    * again after one second, then two, then four. Returns whether the kernel supports this.
    */
   setAccepting(isAccepting: boolean): boolean {
+    if (isAccepting) this.#holdSpares();
     for (const socket of this.#sockets)
       if (this.#libc.dropIncoming(socket, !isAccepting) !== 0) return false;
     this.#isAccepting = isAccepting;
@@ -80,7 +129,7 @@ export class Listener {
 
   /** Descriptor of the connection whose client uses `port`; undefined if there is none, or more than one. */
   #connectionFrom(port: number): number | undefined {
-    const found = readdirSync(DESCRIPTORS)
+    const found = listDescriptors()
       .map(Number)
       .filter((descriptor) => this.#libc.peerPort(descriptor) === port);
     return found.length === 1 ? found[0] : undefined;
@@ -111,16 +160,18 @@ export class Listener {
   }
 }
 
+const listDescriptors = (): string[] => withDescriptor(() => readdirSync(DESCRIPTORS));
+
 /** The sockets of this process that listen at a port. */
 const socketsAt = (libc: Libc, port: number): readonly number[] =>
-  readdirSync(DESCRIPTORS)
+  listDescriptors()
     .map(Number)
     .filter((descriptor) => libc.listeningPort(descriptor) === port);
 
 /** Since Linux 6.2, the size of the directory is the number of descriptors. Before that, the directory is read. */
 function countDescriptors(): number {
   const { size } = statSync(DESCRIPTORS);
-  return size > 0 ? size : readdirSync(DESCRIPTORS).length;
+  return size > 0 ? size : listDescriptors().length;
 }
 
 function readDescriptorsMax(): number {

@@ -1,8 +1,9 @@
 // A file that is held open by its descriptor. Both real disks return it as a `DiskFile`.
 
-import { closeSync, openSync } from "node:fs";
+import { closeSync } from "node:fs";
 import { assert } from "../lib/assert.ts";
 import type { DiskFile } from "../log/mod.ts";
+import { openDescriptor } from "./descriptors.ts";
 import { attempt } from "./file-errors.ts";
 import { pathOf } from "./files.ts";
 
@@ -17,7 +18,7 @@ export class OpenFile implements DiskFile {
   /** Opens an existing file for reading and writing. Throws `FileError`. */
   constructor(directory: string, name: string) {
     this.name = name;
-    this.#descriptor = attempt(`open ${name}`, () => openSync(pathOf(directory, name), "r+"));
+    this.#descriptor = attempt(`open ${name}`, () => openDescriptor(pathOf(directory, name), "r+"));
     OpenFile.count += 1;
   }
 

@@ -21,6 +21,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   data_is_old_copy:
     "The data directory is an old copy: it lacks entries that this node has acknowledged",
   delta_rebuilt: "The saved state changes of a log segment are unusable: replaying the segment",
+  descriptors_exhausted:
+    "A burst of connections took all file descriptors: closed those that were not accepted yet",
   disconnected_from: "A connection from a peer was closed",
   disconnected_to: "A connection to a peer was closed",
   disk: "Chose the I/O backend for the log",

@@ -4,7 +4,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";
-import { createTopic, produce } from "../support/process/node-client.ts";
+import { createTopic, produce, readAll } from "../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
 /** The file descriptor limit. The node uses three quarters of it for connections. */
@@ -55,5 +55,52 @@ test.skipIf(process.platform !== "linux")(
     expect((await node.kill("SIGTERM")).code).toBe(0);
     await Promise.all(opening);
     for (const socket of served) socket.end();
+  },
+);
+
+test.skipIf(process.platform !== "linux").each(["0", "2"])(
+  "a burst of connections that takes all file descriptors does not stop the log (%s HTTP threads)",
+  async (threads) => {
+    const wrapper = ["sh", "-c", `ulimit -n ${DESCRIPTORS}; exec "$@"`, "sh"];
+    const env = { ...SMALL_SEGMENTS, RF_HTTP_THREADS: threads };
+    await using node = await startNode({ dataDir: testDirectory(), wrapper, env });
+    await createTopic(node.url, "t", 1);
+    const sockets: Bun.Socket[] = [];
+    let served = 0;
+    const connect = async (count: number): Promise<void> => {
+      const options = {
+        hostname: "127.0.0.1",
+        port: Number(new URL(node.url).port),
+        socket: {
+          open: (socket: Bun.Socket) =>
+            void socket.write("GET /health HTTP/1.1\r\nHost: node\r\n\r\n"),
+          data: () => {
+            served += 1;
+          },
+          error: () => undefined,
+        },
+      };
+      sockets.push(
+        ...(await Promise.all(Array.from({ length: count }, () => Bun.connect(options)))),
+      );
+    };
+    await connect(350);
+    await connect(350);
+    await waitUntil("the first clients are served", () => served >= sockets.length);
+
+    // The kernel completes connections for a frozen node, which then accepts them all before it counts again.
+    process.kill(node.pid, "SIGSTOP");
+    await connect(450);
+    process.kill(node.pid, "SIGCONT");
+    for (let i = 0; i < 30; i++)
+      expect((await produce(node.url, { topic: "t" }, "x".repeat(200_000))).status).toBe(200);
+    await node.line("descriptors_exhausted");
+    expect(await readAll(node.url, "t", 0)).toHaveLength(30);
+
+    for (const socket of sockets) socket.end();
+    served = 0;
+    await connect(1);
+    await waitUntil("a new client is served", () => served > 0);
+    expect((await node.kill("SIGTERM")).code).toBe(0);
   },
 );

@@ -17,6 +17,10 @@ function limited(descriptorsMax: number, lookMs = 0) {
   });
   const listener = {
     descriptorsMax,
+    shortages: 0,
+    get isAccepting() {
+      return world.doors.at(-1) ?? true;
+    },
     connections: () => {
       world.looks += 1;
       world.nowMs += lookMs;

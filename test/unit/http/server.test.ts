@@ -369,6 +369,8 @@ test.each([
 ])("on a system that %s, the node keeps its old certificate", async (_, sharesPorts) => {
   const listener = {
     descriptorsMax: 20_000,
+    isAccepting: true,
+    shortages: 0,
     connections: () => 0,
     sendContinue: () => undefined,
     setAccepting: () => true,

@@ -1,0 +1,62 @@
+// Keeps file descriptors for the log. Bun accepts connections as fast as they arrive, so a burst can take every descriptor of the
+// process before the connection limit is checked. The node therefore holds spare descriptors, and frees them when none is left.
+
+import { openSync } from "node:fs";
+
+/** Milliseconds for which a worker thread waits for a free descriptor, and between two of its attempts. */
+const WAIT_MS_MAX = 30_000;
+const WAIT_STEP_MS = 10;
+
+/** Descriptors that are open only so that connections cannot take them. Used on the main thread. */
+class SpareDescriptors {
+  /** Stops accepting connections and frees the spare descriptors. The listening socket installs it. */
+  onShortage: () => void = () => undefined;
+  readonly #open: number[] = [];
+
+  /** Number of spare descriptors that are open. */
+  get count(): number {
+    return this.#open.length;
+  }
+
+  /** Opens descriptors until `count` are spare, or until the process can open no more. */
+  fill(count: number): void {
+    try {
+      while (this.#open.length < count) this.#open.push(openSync("/dev/null", "r"));
+    } catch {
+      // The node can run with fewer spare descriptors.
+    }
+  }
+
+  /** Hands all spare descriptors to the caller, who must close them. */
+  take(): number[] {
+    return this.#open.splice(0);
+  }
+}
+
+/** The spare descriptors of this process. */
+export const spareDescriptors = new SpareDescriptors();
+
+/** Whether an operation failed because the process has no free file descriptor. */
+const isShortage = (error: unknown): boolean =>
+  (error as { readonly code?: unknown } | undefined)?.code === "EMFILE";
+
+/**
+ * Runs `open`, which needs a file descriptor, and repeats it if none is free. The main thread frees the spare descriptors first;
+ * a worker thread blocks until the main thread has done so. Throws what the last attempt throws.
+ */
+export function withDescriptor<T>(open: () => T): T {
+  const attemptsMax = Bun.isMainThread ? 2 : WAIT_MS_MAX / WAIT_STEP_MS;
+  for (let attempts = 1; ; attempts++) {
+    try {
+      return open();
+    } catch (error) {
+      if (!isShortage(error) || attempts === attemptsMax) throw error;
+    }
+    if (Bun.isMainThread) spareDescriptors.onShortage();
+    else Bun.sleepSync(WAIT_STEP_MS);
+  }
+}
+
+/** Like `openSync`, but survives a burst of connections that has taken all descriptors. */
+export const openDescriptor = (path: string, flags: string, mode?: number): number =>
+  withDescriptor(() => openSync(path, flags, mode));

@@ -60,7 +60,7 @@ function paramsOf({ segments }: Place, pathname: string): Params {
   return Object.fromEntries(named);
 }
 
-/** These paths reveal no stored data. Load balancers and orchestrators request them by the address of the node. */
+/** Paths that accept any `Host` header: load balancers request them by IP address, and the replies contain no stored data. */
 const PATHS_FOR_ANY_HOST = ["/health", "/ready"];
 
 /** Creates the app with every route, and a handler for all other requests. */

@@ -15,9 +15,9 @@ const SAY_INTERVAL_MS = 10_000;
 export interface ListenerPort {
   /** The limit of file descriptors for the process, of all kinds. */
   readonly descriptorsMax: number;
-  /** Whether new connections are accepted. The socket stops by itself when the process has no free descriptor. */
+  /** Whether the listening socket accepts new connections. It also stops accepting when the process runs out of file descriptors. */
   readonly isAccepting: boolean;
-  /** Number of times that the process had no free descriptor, so that waiting connections were closed. */
+  /** Number of times that the process ran out of file descriptors and closed the connections in the listen backlog. */
   readonly shortages: number;
   /** Number of open connections, accurate to a few dozen. */
   connections(): number;

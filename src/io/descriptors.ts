@@ -7,9 +7,9 @@ import { openSync } from "node:fs";
 const WAIT_MS_MAX = 30_000;
 const WAIT_STEP_MS = 10;
 
-/** Descriptors that are open only so that connections cannot take them. Used on the main thread. */
+/** A reserve of file descriptors, which are open only so that connections cannot take them. Only the main thread uses it. */
 class SpareDescriptors {
-  /** Stops accepting connections and frees the spare descriptors. The listening socket installs it. */
+  /** Called when the process has run out of file descriptors. `Listener` sets this callback, to close the spare descriptors. */
   onShortage: () => void = () => undefined;
   readonly #open: number[] = [];
 
@@ -27,7 +27,7 @@ class SpareDescriptors {
     }
   }
 
-  /** Hands all spare descriptors to the caller, who must close them. */
+  /** Removes all spare file descriptors from this reserve and returns them. The caller must close them. */
   take(): number[] {
     return this.#open.splice(0);
   }

@@ -86,7 +86,7 @@ export class Listener {
     }
   }
 
-  /** Whether new connections are accepted. */
+  /** Whether the listening sockets accept new connections. */
   get isAccepting(): boolean {
     return this.#isAccepting;
   }
@@ -96,8 +96,10 @@ export class Listener {
    * If no descriptor is free, stops accepting connections and frees the spare descriptors.
    */
   connections(): number {
-    if (countDescriptors() >= this.descriptorsMax) this.#freeSpares();
-    return Math.max(0, countDescriptors() - OpenFile.count - spareDescriptors.count - this.#others);
+    const open = countDescriptors();
+    const connections = open - OpenFile.count - spareDescriptors.count - this.#others;
+    if (open >= this.descriptorsMax) this.#freeSpares();
+    return Math.max(0, connections);
   }
 
   /**

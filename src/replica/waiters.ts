@@ -139,7 +139,7 @@ export class Concerns {
   }
 }
 
-/** Produce requests that wait for their entry, in the order of the log. A ring of numbers, without an object per request. */
+/** Produce requests that wait for their log entry, in log order. They are stored in a ring buffer of typed arrays, not as objects. */
 export class ProduceWaiters {
   #entryIndex: Float64Array;
   #firstOffset: Float64Array;

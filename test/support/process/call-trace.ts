@@ -27,7 +27,7 @@ function enter(file: string, isGetter: boolean): void {
   stack.push(file);
 }
 
-/** Returns the text of a source file in which every function reports when it is entered and left. */
+/** Instruments the text of a source file: every function then calls `traceEnter` when it starts and `traceLeave` when it returns. */
 function instrument(file: string, text: string): string {
   let result = "";
   let copied = 0;

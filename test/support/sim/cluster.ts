@@ -38,7 +38,7 @@ const UNTIL_MS = 30_000;
 /** Number of steps within one millisecond after which the cluster counts as being in an endless loop. */
 const STEPS_MAX = 100_000;
 
-/** Creates a cluster in which all nodes have applied the creation of the topic `t`. */
+/** Creates a simulated cluster with the topic `t`, and runs it until every node knows that topic. */
 export function clusterWithTopic(options: SimClusterOptions = {}): {
   readonly cluster: SimCluster;
   readonly topic: number;

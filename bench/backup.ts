@@ -1,6 +1,6 @@
 // Measures the cost of backups: the time and size of a full backup, of an incremental backup after a little more
 // data, and of their verification and restore. Also measures the p99 latency of produce requests with and without a
-// concurrent backup, in turns.
+// concurrent backup, in alternating rounds.
 // Usage: bun bench/backup.ts [--binary F] [--gib 1] [--more 0.01] [--rate 5000] [--seconds 10] [--rounds 5]
 //        [--name backup]
 // Writes bench/results/<name>.json.
@@ -38,7 +38,7 @@ const port = freePort();
 const url = `http://127.0.0.1:${port}`;
 const common = { url, protocol: "http1" } as const;
 
-/** Writes records until they total `bytes` bytes. */
+/** Produces records to the benchmarked node until they total `bytes` bytes. */
 async function store(bytes: number): Promise<void> {
   const path = `${url}/broker/topics/${TARGET.topic}/produce-ndjson?partition=${TARGET.partition}`;
   for (let done = 0; done < bytes; done += BATCH_RECORDS * RECORD_BYTES) {
@@ -52,7 +52,7 @@ async function store(bytes: number): Promise<void> {
   }
 }
 
-/** Runs a command of the binary and measures its time. */
+/** Runs a CLI command of the Ayder binary and measures its duration. */
 async function timed(step: string, ...argv: readonly string[]) {
   const started = performance.now();
   const child = Bun.spawn([values.binary, ...argv, "--json"], { stdout: "pipe" });
@@ -63,7 +63,7 @@ async function timed(step: string, ...argv: readonly string[]) {
   return { step, seconds, bytes: bytes ?? 0 };
 }
 
-/** Produces at a fixed rate. If `isBeside` is true, another client downloads backups at the same time. */
+/** Measures the p99 produce latency at a fixed rate. If `isBeside` is true, another client downloads backups at the same time. */
 async function p99Of(isBeside: boolean): Promise<number> {
   let isOver = false;
   let reader: ReturnType<typeof Bun.spawn> | undefined;
@@ -130,7 +130,7 @@ try {
 
   const rounds = [];
   for (let round = 0; round < Number(values.rounds); round++) {
-    // The order alternates, so that other load on the machine affects both measurements equally.
+    // Alternate the order of the runs with and without a backup, so that other load on the machine affects both equally.
     const isFirst = round % 2 === 0;
     const first = await p99Of(!isFirst);
     const second = await p99Of(isFirst);

@@ -1,5 +1,5 @@
 // Measures how long a follower needs to catch up after clients wrote many records while it was down. Also measures
-// the latency of writes before, during and after that, at half of the leader's maximum throughput.
+// the latency of writes before, during and after the catch-up, at half of the leader's maximum throughput.
 // Usage: bun bench/cluster-catch-up.ts [--records 8000000] [--bytes 64] [--files] [--connections 64] [--seconds 10]
 //        [--name cluster-catch-up]; with --files, the leader sends files instead of log entries.
 
@@ -56,7 +56,7 @@ while (behind < Number(values.records)) {
 }
 process.stderr.write("\n");
 
-/** Runs the load for `SLICE_MS`. @returns latencies in milliseconds. */
+/** Runs the write load for one interval of `SLICE_MS`. @returns latency percentiles in milliseconds. */
 const slice = async (): Promise<{ p50: number; p99: number; p99_9: number; max: number }> => {
   const result = await runLoad({ ...base, work, durationMs: SLICE_MS, ratePerSecond });
   const { p50, p99, p99_9, max } = result.latency;

@@ -5,19 +5,19 @@ import { join } from "node:path";
 import { type Cluster, type ClusterNode, startCluster } from "../test/support/process/cluster.ts";
 import { createTopic, scratchDirectory } from "./load/servers.ts";
 
-/** The topic and partition that the load writes to. */
+/** The topic and partition that the cluster benchmarks write to. */
 export const TARGET = { topic: "bench", partition: 0, token: "dev" };
 
-/** Number of nodes of a measured cluster. */
+/** Number of nodes in a benchmarked cluster. */
 export const NODES = 3;
 
-/** A running cluster that contains the topic of `TARGET`. */
+/** A running benchmark cluster in which the topic of `TARGET` exists. */
 export interface MeasuredCluster extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly leader: ClusterNode;
 }
 
-/** Starts a cluster, waits for its leader and creates the topic. */
+/** Starts a cluster, waits until it has elected a leader, and creates the benchmark's topic. */
 export async function startMeasured(options: {
   readonly nodes: number;
   /** Whether the nodes use TLS between each other. Default: true if the environment contains `TLS=1`. */

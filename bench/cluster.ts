@@ -1,5 +1,5 @@
 // Measures the cost of replication. Compares a single node, a cluster of three nodes without and with TLS, and etcd
-// if it is installed. All run on this machine at the same time and are measured in turns.
+// if it is installed. All run on this machine at the same time and are measured in alternating rounds.
 // Usage: bun bench/cluster.ts [--rounds 5] [--seconds 3] [--connections 64] [--bytes 64] [--rate-seconds 10]
 //        [--without tls,etcd] [--name cluster]; AYDER_BINARY selects another binary.
 
@@ -48,13 +48,13 @@ interface Measured {
   readonly url: string;
   readonly work: Work;
   readonly pids: readonly number[];
-  /** URLs of the nodes whose `/metrics` count the syncs. The leader is first. */
+  /** URLs of the nodes whose `/metrics` are read to count disk syncs. The leader is first. */
   readonly synced: readonly string[];
 }
 
 /**
- * Result of one measurement interval. `server` is the processor time of all processes together, `recordsPerSync` has one
- * value per node.
+ * Result of one measurement interval of a cluster. `server` is the CPU time of all server processes together.
+ * `recordsPerSync` has one value per node.
  */
 interface ClusterSlice extends LoadResult {
   readonly server: CpuFigures;

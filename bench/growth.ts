@@ -38,7 +38,7 @@ const launch = (): ReturnType<typeof Bun.spawn> =>
     env: { ...process.env, RF_LOG_LEVEL: "warn" },
   });
 
-/** Waits until `/ready` succeeds. @returns the time in milliseconds. */
+/** Waits until the node's `/ready` endpoint succeeds. @returns the elapsed time in milliseconds. */
 async function ready(): Promise<number> {
   const started = performance.now();
   for (;;) {

@@ -1,8 +1,8 @@
-// Compares nodes with different numbers of HTTP threads, in turns: the throughput of durable single records, and the
+// Compares nodes with different numbers of HTTP threads, in alternating rounds: the throughput of durable single records, and the
 // processor time of each record. The requests come from `wrk`, which must be installed (`apt-get install wrk`).
 // Usage: bun bench/http-threads.ts [--binary dist/ayder-linux-x64] [--threads 0,1] [--connections 64] [--rounds 10]
 //        [--seconds 3] [--generators 1] [--pair]
-// `--pair` also measures two separate nodes that share the connections: what the processors can do without any exchange.
+// `--pair` also measures two separate nodes that share the connections: the throughput without any messages between threads.
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ wrk.body = string.rep("x", 64)
 wrk.headers["authorization"] = "Bearer dev"
 `;
 
-/** One run of `wrk` against one node. */
+/** The results of one run of the HTTP load generator `wrk` against one node. */
 interface Slice {
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -42,7 +42,7 @@ interface Slice {
   readonly othersUs: number;
 }
 
-/** Processor time of each thread, in microseconds. */
+/** Reads the CPU time of each thread of process `pid`, in microseconds. */
 function threadTimes(pid: number): Map<number, number> {
   const times = new Map<number, number>();
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
@@ -90,7 +90,7 @@ async function measureOne(
   };
 }
 
-/** Measures one node, or several at the same time, which then share the connections. */
+/** Measures the produce throughput of one node, or of several nodes at once that share the client connections. */
 async function measure(servers: readonly RunningServer[], script: string): Promise<Slice> {
   const connections = Math.ceil(Number(values.connections) / servers.length);
   const parts = await Promise.all(servers.map((server) => measureOne(server, script, connections)));
@@ -119,7 +119,7 @@ const nodes = await Promise.all(
     slices: [] as Slice[],
   })),
 );
-// The first run compiles code and creates the topic.
+// Warm-up: the first run triggers JIT compilation and creates the topic.
 for (const { servers } of nodes) await measure(servers, script);
 for (let round = 0; round < Number(values.rounds); round++)
   for (const node of round % 2 === 0 ? nodes : nodes.toReversed())

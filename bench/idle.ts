@@ -45,7 +45,7 @@ async function processorPercent(): Promise<number> {
 
 const REQUEST = "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
-/** Opens a connection, makes one request, and leaves it open. */
+/** Opens a connection to the node, sends one request, and leaves the connection open and idle. */
 function connect(): Promise<{ end(): void }> {
   return new Promise((resolve, reject) => {
     Bun.connect({
@@ -63,7 +63,7 @@ function connect(): Promise<{ end(): void }> {
   });
 }
 
-// The first seconds are measured separately: the node prepares its next segment file and the JIT compiler works.
+// Measure CPU usage in the first seconds separately: the node is preallocating its next segment file and the JIT compiler runs.
 const firstPercent = await processorPercent();
 const restPercent = await processorPercent();
 const restMiB = await residentMiB();

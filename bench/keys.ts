@@ -1,4 +1,4 @@
-// Measures a node with many keys: its memory, the throughput of puts and reads over HTTP, and its restart time.
+// Measures a node with many keys in its key-value store: its memory, the throughput of puts and reads over HTTP, and its restart time.
 // Usage: bun bench/keys.ts [--keys 1000000] [--bytes 100] [--seconds 5] [--connections 64]
 //        [--binary dist/ayder-linux-x64]
 
@@ -27,7 +27,7 @@ const headers = { authorization: "Bearer dev" };
 
 const nameOf = (i: number): string => `user-${String(i).padStart(8, "0")}`;
 
-/** Creates requests of one kind for all keys, in a pseudorandom order. */
+/** Creates a workload that sends the same kind of key-value request for every key, in a pseudorandom order. */
 function keyWork(name: string, method: "GET" | "POST", query: string): Work {
   const body = new Uint8Array(bytes).fill(120);
   let at = 0;

@@ -1,4 +1,4 @@
-// Shows which parts of the software use the processor time of a write. Compares Ayder, in turns, with a route that
+// Shows which parts of the software use the processor time of a write. Compares Ayder, in alternating rounds, with a route that
 // stores nothing and replies at once, and with one that replies in a later turn of its event loop. The data are
 // samples of `perf` (Debian package linux-perf), which needs root or perf_event_paranoid below 1.
 // Usage: bun bench/profile.ts [--binary dist/ayder-linux-x64] [--rounds 3] [--seconds 6] [--connections 64]

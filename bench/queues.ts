@@ -15,7 +15,7 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     workers: { type: "string", default: "1,16,64" },
     name: { type: "string", default: "queues" },
-    /** Measures only Ayder, with this many delayed messages in a queue. */
+    /** With `--delayed`, the benchmark measures only Ayder, with this many delayed messages in a work queue. */
     delayed: { type: "string" },
   },
 });
@@ -38,7 +38,7 @@ interface Figures {
 interface Candidate extends AsyncDisposable {
   /** Enqueues several jobs at once. */
   add(names: readonly string[]): Promise<void>;
-  /** Starts workers that call `take` for each job. Returns a function that stops them. */
+  /** Starts queue workers that call `take` for each job. Returns a function that stops the workers. */
   work(
     workers: number,
     perCall: number,

@@ -1,6 +1,6 @@
 // Measures whether a node frees disk space. One topic receives much traffic and keeps 100 MiB, a small topic keeps
 // all records, and clients overwrite the same keys again and again. Prints the size of the data directory over time,
-// the restart time compared with an empty directory, and the p99 of produce requests with and without reclaiming.
+// the restart time compared with an empty directory, and the p99 of produce requests with and without space reclamation.
 // Usage: bun bench/reclaim.ts [--binary F] [--gib 2] [--mib-per-second 0 (no limit)] [--rounds 6] [--rate 5000]
 //        [--seconds 15]
 
@@ -95,7 +95,7 @@ async function retain(topic: string, maxBytes: number): Promise<void> {
   if (!reply.ok) throw new Error(await reply.text());
 }
 
-/** Sends records to the small topic until `isOver` returns true. @returns the number of records. */
+/** Produces to the benchmark's low-traffic topic until `isOver` returns true. @returns the number of records. */
 async function trickle(isOver: () => boolean): Promise<number> {
   let sent = 0;
   while (!isOver()) {
@@ -112,7 +112,7 @@ async function trickle(isOver: () => boolean): Promise<number> {
   return sent;
 }
 
-/** Overwrites 1,000 keys repeatedly, 100 in each transaction. */
+/** Overwrites 1,000 keys of the key-value store repeatedly, 100 in each transaction. */
 async function overwrite(): Promise<void> {
   for (let i = 0; i < KEY_WRITES; i += KEYS_AT_ONCE) {
     const kv = Array.from({ length: KEYS_AT_ONCE }, (_, j) => ({
@@ -268,7 +268,7 @@ try {
   const fresh = await restartMs(join(directory, "fresh"));
   console.log(`restart ${full.toFixed(1)} ms, with an empty directory ${fresh.toFixed(1)} ms`);
   const rounds: Awaited<ReturnType<typeof latency>>[] = [];
-  // The order is without, with, with, without, and so on: gradual changes of the machine then affect both equally.
+  // Run with space reclamation off, on, on, off, and so on: gradual changes of the machine then affect both cases equally.
   for (let i = 0; i < Number(values.rounds); i++)
     rounds.push(await latency(join(directory, "latency"), i % 4 === 1 || i % 4 === 2));
   console.table(rounds);

@@ -1,5 +1,5 @@
 // Measures how consumers that read a whole topic affect the writers and the leader. Sends produce requests at a fixed
-// rate, in turns without and with such consumers, and counts the elections.
+// rate, alternately without and with such consumers, and counts the elections.
 // Usage: bun bench/replay.ts [--mib 1024] [--readers 16] [--rate 1000] [--seconds 15] [--rounds 2] [--nodes 3]
 //        [--settle 60]
 

@@ -80,7 +80,7 @@ export async function startReplica(
   };
   const stop = (): void => {
     clearInterval(timer);
-    // The caller closes the disk next, so a disk job that completes now must not start another one.
+    // Detach the replica: the caller closes the disk next, so a disk job that completes now must not start another job.
     replica.detach();
   };
   return { broker, replica, answered: () => answered, request, stop };

@@ -45,7 +45,7 @@ async function fill(directory: string, records: number, partitions: number): Pro
   return entries;
 }
 
-/** Starts the binary, waits until it is ready, counts its records and kills it. */
+/** Starts a node on `directory`, waits until it is ready, counts its records and kills it. */
 async function start(directory: string): Promise<TimedStart & { readonly nextOffset: number }> {
   let nextOffset = 0;
   const timed = await timeStart(values.binary, directory, async (url) => {

@@ -233,7 +233,7 @@ try {
     return rows;
   });
 
-  // The latency of produce requests, alone and during queries.
+  // The workload for measuring produce latency, without and with concurrent queries.
   const load = {
     url,
     work: produceWork({ topic: "live", partition: 0, token: "dev" }, 100),
@@ -244,7 +244,7 @@ try {
     ratePerSecond: Number(values.rate),
     serverPids: [node.pid],
   };
-  /** Measures produce requests while `ask` is repeated. */
+  /** Measures produce latency while the query `ask` runs again and again. */
   const beside = async (ask: () => Promise<Response>) => {
     let isOver = false;
     let count = 0;

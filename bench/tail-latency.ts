@@ -50,14 +50,14 @@ const { values } = parseArgs({
 
 const SETTLE_MS = 8000;
 const LOOK_MS = 5;
-/** Normal delay of a timer. Only longer delays are counted. */
+/** Normal delay of a timer. Only longer delays count as stalls of the load generator. */
 const TIMER_SLACK_MS = 2;
 const SCRAPE_MS = 10_000;
 const EPISODE_GAP_MS = 50;
 const EPISODES_SHOWN = 12;
-/** Slowdowns of the machine with a shorter gap than this between them count as one. */
+/** Two CPU slowdowns of the machine count as one if the gap between them is shorter than this. */
 const SLOWDOWN_JOIN_MS = 12;
-/** Time after a slowdown in which the node still processes the writes that arrived during it. */
+/** Time after a CPU slowdown of the machine in which the node still processes the backlog of writes. */
 const AFTER_SLOWDOWN_MS = 100;
 
 const target = { topic: "bench", partition: 0, token: "dev" };
@@ -119,12 +119,12 @@ function watchProcesses(pid: number): Disposable {
 
 const ONE_RECORD = { records: 1 };
 
-/** Results of one server at the fixed rate. */
+/** Latency results of one server under writes at a fixed rate. */
 interface Driven {
   readonly result: LoadResult;
   readonly begin: number;
   readonly slow: readonly SlowReply[];
-  /** Latencies from the intended send time: of all writes, and of the writes during no slowdown of the machine. */
+  /** Latencies from the intended send time: of all writes, and of only the writes that no CPU slowdown of the machine affected. */
   readonly all: LatencySummary;
   readonly undisturbed: LatencySummary;
   /** Write latencies as measured by the server, if it reports them. */
@@ -143,7 +143,7 @@ async function drive(
   const durationMs = minutes * 60_000;
   const slowMs = Number(values["slow-ms"]);
   const slow: SlowReply[] = [];
-  // Each write is stored, because it is known only later whether a slowdown of the machine affected it. Arrays of
+  // The timings of each write are kept, because it is known only later whether a slowdown of the machine affected the write. Arrays of
   // numbers give the generator's own garbage collector no work. `due` counts from `begin`. The first three arrays
   // contain milliseconds, the others the microseconds that `timing=1` reports.
   const capacity = Math.ceil((ratePerSecond * durationMs) / 1000) + 1;
@@ -182,7 +182,7 @@ async function drive(
   });
   if (result.errors > 0 || Object.keys(result.statuses).some((status) => status !== "200"))
     throw new Error(`Not every write was taken: ${JSON.stringify(result.statuses)}`);
-  // Wait for the last lines of the processor probe.
+  // Wait for the last output of the probe process that detects CPU slowdowns.
   await Bun.sleep(AFTER_SLOWDOWN_MS);
   const [all, undisturbed, server, serverUndisturbed] = Array.from(
     { length: 4 },

@@ -51,14 +51,14 @@ const version = typeof AYDER_VERSION === "string" ? AYDER_VERSION : "dev";
 const commit = typeof AYDER_COMMIT === "string" ? AYDER_COMMIT : "source";
 const target = typeof AYDER_TARGET === "string" ? AYDER_TARGET : "source";
 
-/** Ticks per heartbeat interval of a cluster. Election timeouts are counted in ticks. */
+/** Raft timer ticks per heartbeat interval. Election timeouts are counted in ticks. */
 const TICKS_PER_HEARTBEAT = 3;
-/** On shutdown, milliseconds that accepted writes may take to reach the disk, and between two checks whether they have. */
+/** On shutdown, the maximum milliseconds to wait for accepted writes to reach the disk, and the polling interval of that wait. */
 const STOP_DRAIN_MS = 5000;
 const STOP_POLL_MS = 5;
-/** Milliseconds that a single node waits to become ready before it listens anyway. */
+/** Maximum milliseconds that a single node waits to become ready before it opens its HTTP port anyway. */
 const START_READY_MS = 2000;
-/** Memory that keys may take beyond twice this node's limit: another leader may have accepted keys under a higher limit. */
+/** Memory that the key-value store may use beyond twice this node's limit: another leader may have accepted keys under a higher limit. */
 const KEY_MEMORY_EXTRA_BYTES = 64 << 20;
 /** Milliseconds between two polls for messages from peers, while a new node joins or forms its cluster. */
 const FORMING_MS = 20;
@@ -98,8 +98,8 @@ const input = {
 };
 
 /**
- * The command line of this program, for processes that must have the same version. The file of the program may have been replaced
- * for an upgrade; this path still leads to the one that runs.
+ * The command line that starts this program, for child processes that must have the same version. An upgrade may have
+ * replaced the executable file; the returned path still leads to the running version.
  */
 function runningProgram(): readonly string[] {
   const running = `/proc/${process.pid}/exe`;
@@ -119,7 +119,7 @@ const loggerOf = ({ logLevel, logFormat }: Pick<Config, "logLevel" | "logFormat"
     now: Date.now,
   });
 
-/** Logs the error in one line and ends the process with its exit status. */
+/** Logs a fatal error in one line, and ends the process with the exit status that belongs to the error. */
 function die(logger: Logger, error: unknown): never {
   const reason = reasonOf(error);
   const message = error instanceof Error ? error.message : String(error);
@@ -159,14 +159,14 @@ async function start(
   argv: readonly string[],
 ): Promise<void> {
   const startedMs = performance.now();
-  // Signal handlers come first: the kernel ignores signals without a handler for the first process of a container.
+  // Install signal handlers first: the kernel ignores signals without a handler for the first process of a container.
   const signals = handleSignals(config, logger);
   logger.info("starting", { version, commit, data: config.dataDir, pid: process.pid });
   for (const { level, event, fields } of notices) logger[level](event, fields);
 
   const insecure = config.cluster && insecureReason(config.cluster);
   if (insecure !== undefined) throw new FatalError("insecure_cluster", insecure);
-  // A first start that fails because of its port leaves no data directory behind.
+  // Check the port first, so that a first start which cannot listen leaves no data directory behind.
   if (!existsSync(config.dataDir)) checkAddress(config);
   const { lock, disk } = await openData(config, logger);
   const trace = new LoopTrace();
@@ -189,7 +189,7 @@ async function start(
   const transport = openTransport(config, logger);
   const renewal = createRenewal(config, argv, http, transport, logger);
   signals.renew = () => renewal.look(true);
-  // Certificates are reloaded even before the log is open: a new node with a wrong certificate waits there for its peers.
+  // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
   setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
   const parts = { logger, trace, disk, clock, transport, httpUrl };
   let isServing = false;
@@ -253,7 +253,7 @@ async function start(
   };
 }
 
-/** Starts to answer requests, and tells the service manager. */
+/** Starts the HTTP server, and tells the service manager (systemd) that the node has started. */
 async function listen(
   http: HttpServer,
   backend: Parameters<HttpServer["start"]>[0],
@@ -271,7 +271,7 @@ async function listen(
  */
 function handleSignals(config: Config, logger: Logger) {
   const signals = {
-    /** Ends the process. Before the node serves, nothing is in flight, so this happens at once. */
+    /** Ends the process on a signal. Until the node serves, nothing is in flight, so it exits at once. */
     leave: (signal: string): void => {
       logger.info("stopped", { signal });
       process.exit(EXIT_CODES.ok);
@@ -288,7 +288,7 @@ function handleSignals(config: Config, logger: Logger) {
   return signals;
 }
 
-/** Creates the check for renewed certificates and tokens. */
+/** Creates the periodic check that reloads certificate and token files when they have changed. */
 const createRenewal = (
   config: Config,
   argv: readonly string[],
@@ -328,7 +328,7 @@ async function openNode(node: Node, logger: Logger, startedMs: number): Promise<
   return replica;
 }
 
-/** Locks the data directory and opens its disk. */
+/** Locks the data directory and opens the disk backend for it. */
 async function openData(config: Config, logger: Logger) {
   const lock = lockDirectory(config.dataDir);
   if (lock.guard !== "flock") logger.warn("weak_lock", { guard: lock.guard });
@@ -353,7 +353,7 @@ interface RunningParts extends NodeParts {
   readonly lock: ReturnType<typeof lockDirectory>;
 }
 
-/** Ends a node in the reverse order of its start, and exits. */
+/** Shuts down the node's components in the reverse order of their start, and exits. */
 async function stop(
   { logger, trace, disk, transport, node, http, tick, lock }: RunningParts,
   signal: string,
@@ -393,7 +393,7 @@ function hasInspector(): boolean {
   return BUN_INSPECT !== "" || process.execArgv.some((word) => word.startsWith("--inspect"));
 }
 
-/** Answers requests while no replica is open: the node is not ready. */
+/** The stand-in for the broker while the node's log is not open: it answers that the node is not ready. */
 const WAITING = {
   broker: WAITING_BROKER,
   metricsText: () => Promise.resolve(""),
@@ -463,7 +463,7 @@ function createNode(
       addresses: cluster.nodes,
       catchUpBytes: cluster.catchUpBytes,
     },
-    // Other leaders may have accepted keys under a higher limit. This node must hold those too, up to this bound.
+    // Other leaders may have accepted keys under a higher memory limit. This node's key-value store must hold those too, up to this bound.
     keyMemoryBytesMax: 2 * config.keyBytesMax + KEY_MEMORY_EXTRA_BYTES,
     featureLevelMax: config.featureLevelMax,
     version,

@@ -8,7 +8,7 @@ import { temporaryDirectory } from "./support/disk/real-disk.ts";
 const { path, clean } = temporaryDirectory();
 const missing = join(path, "missing");
 writeFileSync(missing, "");
-// Files share the modules of their worker process, so that each module is loaded and compiled once.
+// Test files share the modules of their worker process, so that each module is loaded and compiled once.
 const options = [
   "--parallel=4",
   "--no-isolate",

@@ -5,9 +5,9 @@ import { dirname, join, normalize } from "node:path";
 import ts from "typescript5";
 import { ERROR_CODES } from "../src/model/errors.ts";
 
-/** Modules of layers 1 and 2, which must not read a clock, use random numbers, do I/O or wait. */
+/** The pure modules (layers 1 and 2 of ARCHITECTURE.md), which must not read a clock, use random numbers, do I/O or wait. */
 const PURE_MODULES = ["raft", "topics", "kv", "streams", "log", "replica", "broker", "node"];
-/** The folder that reads records from the disk, and is therefore exempt from the purity rule (ARCHITECTURE.md). */
+/** The folder that reads records from the disk, and is therefore exempt from the ban on I/O and waiting (ARCHITECTURE.md). */
 const MAY_WAIT = "log/read/";
 const IMPURE =
   /\bDate\.now\(|\bMath\.random\(|\bperformance\.|\bsetTimeout\b|\bsetInterval\b|\basync\b|\bawait\b|\bBun\.|\bprocess\.|"node:|"bun[":]/;
@@ -62,7 +62,7 @@ const textOf = (path: string): Promise<string> => Bun.file(path).text();
 const codeOf = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/.*$/gm, "$1");
 
-/** The rows of the modules in ARCHITECTURE.md: a module, and what it may import. */
+/** Matches a row of the table of modules in ARCHITECTURE.md: a module, and what it may import. */
 const MODULE_ROW = /^\| `(\w+)\/` \|.*\| (.+) \|$/gm;
 
 describe("services", () => {
@@ -163,7 +163,7 @@ describe("files", () => {
     expect(wrong).toEqual([]);
   });
 
-  // The length limits of the linter ignore comments and parameters.
+  // This test checks lengths itself, because the linter's length limits ignore comments and parameters.
   test("no file has more than 600 lines, no function more than 100, and no constructor more than 60", async () => {
     const long: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {

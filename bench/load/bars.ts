@@ -2,15 +2,15 @@
 
 import { FRAME_STYLE, roundUp, svgText } from "./svg.ts";
 
-/** One bar. A line at its end shows the range from `lowest` to `highest`. */
+/** One bar of a bar chart. An error bar at its end shows the range from `lowest` to `highest`. */
 export interface Bar {
   readonly name: string;
   readonly value: number;
   readonly lowest: number;
   readonly highest: number;
-  /** True for Ayder, whose bars have their own colour. */
+  /** True if the bar shows a result of Ayder. Ayder's bars have their own colour in the chart. */
   readonly isOwn: boolean;
-  /** Text to the right of the bar. */
+  /** Text to the right of a bar in the chart. */
   readonly label: string;
 }
 
@@ -22,7 +22,7 @@ const STEP = 26;
 const HEAD = 44;
 const TITLE = 30;
 
-/** @returns the SVG document. */
+/** Draws a chart with groups of horizontal bars. @returns the SVG document. */
 export function barChart(
   heading: string,
   groups: readonly { readonly title: string; readonly bars: readonly Bar[] }[],

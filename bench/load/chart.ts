@@ -18,7 +18,7 @@ const PLOT_HEIGHT = PANEL_HEIGHT - TOP - 22;
 const COLOURS = ["#2f6fde", "#d9480f", "#2b8a3e"];
 
 /**
- * @param times The times of the values, ascending, in `timeUnit`.
+ * Draws a chart of time series. @param times The times of the values, ascending, in `timeUnit`.
  * @returns the SVG document.
  */
 export function chartOverTime(

@@ -53,7 +53,7 @@ const WARMUP_MS = 300;
 // With `--both`, HTTP/2 uses few connections with many streams, as the specification recommends.
 const BOTH_HTTP2_CONNECTIONS = 8;
 const PAGE_RECORDS = 100;
-/** The server that all others are compared with. */
+/** Name of the baseline server, with which all other benchmarked servers are compared. */
 const REFERENCE = values.before === undefined ? "noop" : "before";
 
 function contenders(

@@ -1,4 +1,4 @@
-// The upper limit for the throughput of produce requests: a minimal Elysia route that checks the token, reads the
+// A no-op server that shows the upper limit for produce throughput: a minimal Elysia route that checks the token, reads the
 // body and replies with the same headers and as many bytes as produce does. It stores nothing. With `--later`, it
 // answers all requests of one event loop turn in a later turn, as a server that waits for its disk does. Prints
 // `listening <port>` when it is ready.

@@ -1,4 +1,4 @@
-// Saves and prints results. Each saved result names its machine and commit, because figures of different machines or
+// Saves and prints benchmark results. Each saved result names its machine and commit, because figures of different machines or
 // versions are not comparable.
 
 import { cpus, release, totalmem } from "node:os";
@@ -7,23 +7,23 @@ import type { LatencySummary, LoadResult } from "../../src/load/mod.ts";
 
 const RESULTS = join(import.meta.dir, "../results");
 
-/** The machine, the software and the command that produced a result. */
+/** The machine, the software and the command that produced a benchmark result. */
 export interface Circumstances {
   readonly time: string;
   readonly machine: string;
   readonly cores: number;
   readonly memoryGiB: number;
   readonly kernel: string;
-  /** File system and device of the scratch directory. */
+  /** File system and device of the directory in which the benchmarked servers keep their data. */
   readonly disk: string;
   readonly bun: string;
   readonly commit: string;
   readonly command: string;
-  /** The load average before the run. Above 0, other processes were using the machine. */
+  /** The load average before the benchmark run. Above 0, other processes were using the machine. */
   readonly loadBefore: number;
 }
 
-/** Describes the machine, software and command of this run. @param directory Where the servers keep their data. */
+/** Describes the machine, software and command of this benchmark run. @param directory Where the servers keep their data. */
 export async function circumstances(directory: string): Promise<Circumstances> {
   const said = async (...command: string[]): Promise<string> => {
     const child = Bun.spawnSync(command, {
@@ -55,14 +55,14 @@ export async function circumstances(directory: string): Promise<Circumstances> {
   };
 }
 
-/** Writes `bench/results/<name>.json`. @returns its path. */
+/** Saves a benchmark result as `bench/results/<name>.json`. @returns the path of the file. */
 export async function keepResult(name: string, result: unknown): Promise<string> {
   const path = join(RESULTS, `${name}.json`);
   await Bun.write(path, `${JSON.stringify(result, null, 2)}\n`);
   return path;
 }
 
-/** Prints rows in columns, the first left-aligned, the rest right-aligned. */
+/** Prints a table. The first column is left-aligned, the other columns are right-aligned. */
 export function printTable(header: readonly string[], rows: readonly (readonly string[])[]): void {
   const all = [header, ...rows];
   const widths = header.map((_, i) => Math.max(...all.map((row) => (row[i] ?? "").length)));
@@ -75,7 +75,7 @@ export function printTable(header: readonly string[], rows: readonly (readonly s
   }
 }
 
-/** @returns the median, or 0 if there are no values. */
+/** Returns the median of `values`, or 0 if the array is empty. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length >> 1;
@@ -87,7 +87,7 @@ export function median(values: readonly number[]): number {
 /** Formats a latency in milliseconds. */
 export const milliseconds = (value: number): string => value.toFixed(value < 10 ? 2 : 1);
 
-/** Prints the result of one run. */
+/** Prints the result of one run of the load generator. */
 export function printLoad(result: LoadResult): void {
   const rate = (value: number): string => value.toLocaleString("en-US");
   console.log(

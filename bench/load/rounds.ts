@@ -1,5 +1,5 @@
-// Measures contenders in interleaved rounds: each runs for a short slice, in turns, so that other load on the machine
-// affects all of them equally. Ratios are calculated within each round, and their median is reported.
+// Benchmarks several servers or builds in interleaved rounds. Each runs for a short interval per round, so that other load on the
+// machine affects all of them equally. Ratios are calculated within each round, and their median is reported.
 
 import type { CpuFigures, LoadResult } from "../../src/load/mod.ts";
 import { median, milliseconds } from "./report.ts";
@@ -13,7 +13,7 @@ export interface Slice {
   readonly server?: CpuFigures;
 }
 
-/** Throws unless all replies were successful. A server that rejects requests is fast, but its figures mean nothing. */
+/** Throws unless all replies of a load test were successful. A server that rejects requests is fast, but its figures mean nothing. */
 export function demandGood(result: LoadResult): LoadResult {
   const bad = Object.keys(result.statuses).filter((status) => !status.startsWith("2"));
   if (bad.length === 0 && result.errors === 0 && result.replies > 0) return result;
@@ -24,7 +24,7 @@ export function demandGood(result: LoadResult): LoadResult {
 /** A server or build under measurement. */
 export interface Contender<S extends Slice> {
   readonly name: string;
-  /** Name of the server or build that this one is compared with. Default: the first in the list. */
+  /** Name of the server or build that serves as the baseline for comparison. Default: the first of the benchmarked ones. */
   readonly against?: string;
   readonly slice: () => Promise<S>;
 }
@@ -41,14 +41,14 @@ export interface Standing {
   readonly medianP99: number;
   readonly errors: number;
   /**
-   * Comparison with `against`: the throughput ratio, and the inverse ratio of processor time. Both are medians over
+   * Comparison with the baseline server (`against`): the throughput ratio, and the inverse ratio of processor time. Both are medians over
    * all rounds. Above 1 is better.
    */
   readonly rateRatio: number;
   readonly cpuRatio: number;
 }
 
-/** Measures every server or build once in each round. Each round starts with a different one. */
+/** Benchmarks every server or build once in each round. The order rotates from round to round. */
 export async function runRounds<S extends Slice>(
   contenders: readonly Contender<S>[],
   rounds: number,
@@ -92,7 +92,7 @@ export function standings<S extends Slice>(
   });
 }
 
-/** The column names for `standingRow`. */
+/** Column names of the benchmark summary table, whose rows `standingRow` formats. */
 export const STANDING_HEADER = [
   "",
   "req/s med",
@@ -106,7 +106,7 @@ export const STANDING_HEADER = [
   "cpu ratio",
 ] as const;
 
-/** Formats the summary of one server as a table row. */
+/** Formats the benchmark summary of one server as a table row. */
 export const standingRow = (standing: Standing): string[] => [
   standing.name,
   standing.medianPerSecond.toLocaleString("en-US"),

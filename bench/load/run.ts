@@ -74,7 +74,7 @@ function work(): Work {
   }
 }
 
-/** Writes at least `records` records, so that there is something to read. */
+/** Produces at least `records` records, so that a consume benchmark has data to read. */
 async function fill(url: string, records: number): Promise<void> {
   const options = { url, connections: 4, warmupMs: 0, durationMs: 500, protocol: "http1" } as const;
   const batch = batchWork(target, Number(values.bytes), FILL_BATCH_RECORDS);

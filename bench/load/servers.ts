@@ -13,15 +13,15 @@ const LOOK_MS = 2;
 const BUN = process.execPath;
 const ROOT = join(import.meta.dir, "../..");
 
-/** A running server. */
+/** A running server process that a benchmark has started. */
 export interface RunningServer extends AsyncDisposable {
   readonly url: string;
   readonly pid: number;
-  /** The command line, which is saved with the result. */
+  /** The server's command line, which is saved with the benchmark result. */
   readonly command: string;
 }
 
-// Kill all servers if the measurement is interrupted.
+// The running server processes, which are all killed if the benchmark is interrupted.
 const children = new Set<Bun.Subprocess>();
 process.on("exit", () => {
   for (const child of children) child.kill("SIGKILL");
@@ -43,16 +43,16 @@ export function freePort(): number {
 // The data directory must be on a real disk: in tmpfs, a sync costs nothing.
 const { BENCH_DIR = tmpdir() } = process.env;
 
-/** Where the servers keep their data: `BENCH_DIR`, or the temporary directory. */
+/** The directory in which benchmarked servers keep their data: `BENCH_DIR`, or the system's temporary directory. */
 export const benchDirectory: string = BENCH_DIR;
 
-/** Creates an empty directory in `benchDirectory`. */
+/** Creates an empty data directory for a benchmarked server, inside `benchDirectory`. */
 export const scratchDirectory = (name: string): string =>
   mkdtempSync(join(benchDirectory, `ayder-bench-${name}-`));
 
 /**
- * Starts `command` and waits until `isReady` returns true. To stop it, sends SIGTERM, and SIGKILL after ten seconds,
- * and then removes `directory`.
+ * Starts the server process `command` and waits until `isReady` returns true. Stopping the server sends SIGTERM, then SIGKILL
+ * after ten seconds, and then removes `directory`.
  */
 export async function startProcess(options: {
   readonly command: readonly string[];
@@ -112,14 +112,14 @@ async function startHttp(
   return { url, pid: running.pid, command: command.join(" "), [Symbol.asyncDispose]: dispose };
 }
 
-/** Starts the no-op route of `noop.ts`. */
+/** Starts the no-op HTTP server of `noop.ts`, which stores nothing and is the baseline of benchmarks. */
 export function startNoop(...options: readonly "--later"[]): Promise<RunningServer> {
   const port = freePort();
   const command = [BUN, join(import.meta.dir, "noop.ts"), "--port", String(port), ...options];
   return startHttp("noop", scratchDirectory("noop"), command, port);
 }
 
-/** Starts Ayder. @param binary The compiled program. Default: runs the sources. @param environment Its settings. */
+/** Starts an Ayder node. @param binary The compiled program. Default: runs the sources. @param environment The node's settings. */
 export function startAyder(
   binary: string | undefined,
   environment?: Readonly<Record<string, string>>,
@@ -137,7 +137,7 @@ export interface TimedStart {
   readonly residentMiB: number;
 }
 
-/** Starts the binary on `directory`, waits until `/ready` returns 200, calls `look`, and kills the node. */
+/** Measures a node's startup: runs the binary on `directory`, waits until `/ready` returns 200, calls `look`, and kills the node. */
 export async function timeStart(
   binary: string,
   directory: string,

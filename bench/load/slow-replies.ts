@@ -1,7 +1,7 @@
 // Finds the causes of slow replies. Compares the times that the node reports with other events at the same moment,
 // such as garbage collections.
 
-/** The parts of a request's time in the node, in microseconds. The node reports them if a request contains `timing=1`. */
+/** The breakdown of a request's latency inside the node, in microseconds. The node reports it if a request contains `timing=1`. */
 export interface Parts {
   readonly queue: number;
   readonly server: number;
@@ -10,7 +10,7 @@ export interface Parts {
 
 const NO_PARTS: Parts = { queue: 0, server: 0, syncWait: 0 };
 
-/** Parses the timings in the last fields of a reply. @returns zeros if the reply has none. */
+/** Parses the server-side timings in the last fields of a produce reply. @returns zeros if the reply has none. */
 export function readParts(ending: string): Parts {
   const at = ending.lastIndexOf(',"queue_us":');
   if (at < 0) return NO_PARTS;
@@ -23,7 +23,7 @@ export function readParts(ending: string): Parts {
   };
 }
 
-/** A slow reply. Times are milliseconds of `performance.now()`. */
+/** A reply with high latency in a benchmark. Times are milliseconds of `performance.now()`. */
 export interface SlowReply {
   readonly intended: number;
   readonly sent: number;
@@ -42,7 +42,7 @@ export class Pauses {
     return this.#ends.length;
   }
 
-  /** Adds a pause. @param joinMs If the gap to the previous pause is shorter than this, both count as one. */
+  /** Records a pause, such as a garbage collection. @param joinMs If the gap to the previous pause is shorter, both count as one. */
   add(start: number, end: number, joinMs = 0): void {
     const before = this.#ends.at(-1) ?? Number.NEGATIVE_INFINITY;
     if (start - before < joinMs) {
@@ -57,25 +57,25 @@ export class Pauses {
     this.worstMs = Math.max(this.worstMs, end - (this.#starts[last] as number));
   }
 
-  /** Adds a pause that ends now. */
+  /** Records a pause (such as a garbage collection) that ends now and lasted `lengthMs`. */
   ended(lengthMs: number): void {
     const now = performance.now();
     this.add(now - lengthMs, now);
   }
 
-  /** The total length of the pauses between two times, in milliseconds. */
+  /** The total length of the recorded pauses between the times `from` and `to`, in milliseconds. */
   within(from: number, to: number): number {
     let sum = 0;
     for (let i = this.#firstAfter(from); i < this.#ends.length; i++) {
       const end = this.#ends[i] as number;
       sum += Math.max(0, Math.min(end, to) - Math.max(this.#starts[i] as number, from));
-      // No pause is longer than the worst one, so all further pauses begin after `to`.
+      // The pauses are sorted by end time and none is longer than `worstMs`, so all further pauses begin after `to`.
       if (end - this.worstMs > to) break;
     }
     return sum;
   }
 
-  /** The longest pause that ended in each second after `begin`. */
+  /** For each second after `begin`, returns the length of the longest pause that ended in that second. */
   worstBySecond(begin: number, seconds: number): number[] {
     const worst = new Array<number>(seconds).fill(0);
     this.#ends.forEach((end, i) => {
@@ -136,7 +136,7 @@ export interface Episode {
   readonly writes: number;
   /** The highest latency in this group of slow replies, from the intended send time. */
   readonly worstMs: number;
-  /** The highest latency from the actual send time. The following fields break this latency down by component. */
+  /** The highest latency in a group of slow replies, from the actual send time. The following fields break this latency down by component. */
   readonly serviceMs: number;
   readonly syncMs: number;
   readonly queueMs: number;
@@ -178,7 +178,7 @@ export function episodesOf(replies: readonly SlowReply[], seen: Seen, gapMs: num
 }
 
 /**
- * Returns the component that caused at least half of a reply's latency. If several did, the one that is checked first is the
+ * Returns the component that caused at least half of a reply's latency. If several did, the first in the order of `CAUSES` is the
  * root cause.
  */
 function causeOf(

@@ -9,10 +9,10 @@ const COUNTS = {
   real: { oneWay: 200_000, trips: 5000 },
 } as const;
 
-/** The worker returns a message only if its first byte is 1. In a series of messages, this is the last one. */
+/** Source of the worker thread. It echoes a message only if the first byte is 1, which marks the last message of a series. */
 const ECHO = "onmessage = ({ data }) => { if (data[0] === 1) postMessage(data); };";
 
-/** Measures a series of messages in one direction, then round trips. */
+/** Measures a series of one-way messages to a worker thread, then round trips. */
 export async function run({ size }: { readonly size: MicroSize }): Promise<MicroResult> {
   const { oneWay, trips } = COUNTS[size];
   const source = URL.createObjectURL(new Blob([ECHO]));
@@ -25,7 +25,7 @@ export async function run({ size }: { readonly size: MicroSize }): Promise<Micro
       worker.postMessage(answered);
     });
   try {
-    // The reply shows that the worker has started.
+    // Make one round trip first: the reply shows that the worker thread has started.
     await hop();
     const row = await measured(async () => {
       for (let i = 1; i < oneWay; i++) worker.postMessage(message);
@@ -56,7 +56,7 @@ export async function run({ size }: { readonly size: MicroSize }): Promise<Micro
   }
 }
 
-/** Measures the elapsed time, and the processor time of all threads. */
+/** Measures the elapsed time of a task, and the CPU time that all threads use meanwhile. */
 async function measured(
   act: () => Promise<void>,
 ): Promise<{ readonly seconds: number; readonly cpuMicros: number }> {

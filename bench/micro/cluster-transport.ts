@@ -19,7 +19,7 @@ const COUNTS = {
   real: { large: 1500, small: 200_000, trips: 5000 },
 } as const;
 
-/** Measures plain frames, authenticated frames, and the transports with a shared secret and with TLS. */
+/** Benchmarks plain frames, authenticated frames, and the node-to-node transports with a shared secret and with TLS. */
 export async function run(options: { readonly size: MicroSize }): Promise<MicroResult> {
   const counts = COUNTS[options.size];
   const figures: Record<string, number> = {};
@@ -39,7 +39,7 @@ export async function run(options: { readonly size: MicroSize }): Promise<MicroR
   return { name: "cluster-transport", figures };
 }
 
-/** Sends large messages over a single socket without a transport. @returns MB per second. */
+/** Sends large framed messages over a plain socket, without the replication transport. @returns MB per second. */
 async function measureFrames(key: FrameKey | undefined, count: number): Promise<number> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const reader = new MessageReader(key);
@@ -121,7 +121,7 @@ async function connect(one: ClusterTransport, other: ClusterTransport): Promise<
   while (!one.link("other").isConnected || !other.link("one").isConnected) await Bun.sleep(1);
 }
 
-/** Sends messages of one size as fast as the transport accepts them. */
+/** Sends messages of one size as fast as the node-to-node transport accepts them. */
 async function stream(
   from: Transport,
   to: Transport,
@@ -152,7 +152,7 @@ async function stream(
   return { seconds: (performance.now() - started) / 1000, cpuMicros: user + system };
 }
 
-/** Measures the median round-trip time in microseconds. */
+/** Measures the median round-trip time of a message between two nodes' transports, in microseconds. */
 async function roundTrips(one: Transport, other: Transport, count: number): Promise<number> {
   const message = new Uint8Array(SMALL_BYTES);
   other.onWake = () => {

@@ -8,7 +8,7 @@ import { type MicroResult, type MicroSize, nanosecondsPerCall } from "./micro.ts
 
 const RECORDS = 1000;
 
-/** Encodes 1,000 records of 64 bytes in each encoding, and splits a body of 1,000 lines of 100 bytes. */
+/** Benchmarks encoding 1,000 records of 64 bytes in each reply encoding, and splitting an NDJSON body of 1,000 lines of 100 bytes. */
 export async function run({ size }: { readonly size: MicroSize }): Promise<MicroResult> {
   const calls = size === "tiny" ? 2 : 2000;
   const value = new TextEncoder().encode("x".repeat(64));

@@ -14,7 +14,7 @@ const SIZES = {
   real: { count: 2000, segmentBytes: 64 << 20 },
 } as const;
 
-/** Measures io_uring and the worker thread alternately. Without io_uring, measures the worker thread twice. */
+/** Benchmarks the io_uring and worker-thread disk backends alternately. Without io_uring, measures the worker thread twice. */
 export async function run(options: { readonly size: MicroSize }): Promise<MicroResult> {
   const figures: Record<string, number> = {};
   for (const bytes of APPEND_BYTES) {

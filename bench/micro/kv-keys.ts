@@ -1,4 +1,4 @@
-// Measures a million keys with values: writing, reading and listing them, and a full garbage collection while they
+// Measures the key-value store with a million keys: writing, reading and listing them, and a full garbage collection while they
 // are in memory.
 
 import { KvState } from "../../src/kv/mod.ts";
@@ -7,13 +7,13 @@ import { CommandCursor, putCommand } from "../../src/model/command-codec.ts";
 import { putKvPut } from "../../src/model/kv-codec.ts";
 
 const VALUE_BYTES = 100;
-/** Number of keys in a page of a listing. */
+/** Number of keys per page when the benchmark lists the key-value store. */
 const PAGE_KEYS = 100;
 
 const keyOf = (i: number): Uint8Array =>
   encodeText(`user/${String((i * 7919) % 1e7).padStart(7, "0")}/${i}`);
 
-/** Writes keys in a pseudorandom order, reads them again, and runs the garbage collector. */
+/** Writes keys to the key-value store in a pseudorandom order, reads them again, and runs the garbage collector. */
 export async function run({ size }: { size: "tiny" | "real" }) {
   const count = size === "tiny" ? 1000 : 1_000_000;
   const state = new KvState();

@@ -7,7 +7,7 @@ import { type MicroResult, type MicroSize, nanosecondsPerCall } from "./micro.ts
 
 const CALLS = { tiny: 1000, real: 5_000_000 } as const;
 
-/** Records the same latencies in both histograms. */
+/** Records the same latencies in the histogram of the metrics and in the histogram of the load generator. */
 export async function run(options: { readonly size: MicroSize }): Promise<MicroResult> {
   const calls = CALLS[options.size];
   const coarse = new Histogram(doublingBounds(1, 20));

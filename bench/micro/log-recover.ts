@@ -28,7 +28,7 @@ const RECORDS = 30;
 const SALT = 7;
 const NAME = "000000000001.log";
 
-/** Writes a segment of entries with 30 records of 64 bytes each, then scans it. */
+/** Writes a log segment whose entries have 30 records of 64 bytes each, then measures the recovery scan of that segment. */
 export async function run({ size }: { readonly size: MicroSize }): Promise<MicroResult> {
   const bytes = size === "tiny" ? 1 << 17 : 64 << 20;
   const directory = mkdtempSync(join(tmpdir(), "ayder-micro-"));
@@ -68,7 +68,7 @@ export async function run({ size }: { readonly size: MicroSize }): Promise<Micro
   }
 }
 
-/** Fills a segment. @returns the number of entries. */
+/** Fills a segment file with log entries. @returns the number of entries. */
 function fill(files: NodeFiles, bytes: number): number {
   const value = new Uint8Array(64).fill(97);
   const write = new Uint8Array(4096);

@@ -3,26 +3,26 @@
 /** `tiny` only checks within milliseconds that the benchmark works. `real` measures for some seconds. */
 export type MicroSize = "tiny" | "real";
 
-/** Result of a benchmark. The name of each figure ends with its unit. */
+/** Result of a micro benchmark. The name of each figure ends with its unit. */
 export interface MicroResult {
   readonly name: string;
   readonly figures: Readonly<Record<string, number>>;
 }
 
-/** The exports of a benchmark file. */
+/** What each micro benchmark file must export. */
 export interface MicroBench {
   run(options: { readonly size: MicroSize }): Promise<MicroResult>;
 }
 
 const NOT_BENCHES = new Set(["micro.ts", "run.ts"]);
 
-/** Finds the benchmark files in this folder, sorted by name. */
+/** Lists the micro benchmark files in `bench/micro`, sorted by name. */
 export function microFiles(): string[] {
   const files = [...new Bun.Glob("*.ts").scanSync(import.meta.dir)];
   return files.filter((file) => !NOT_BENCHES.has(file)).sort();
 }
 
-/** Loads a benchmark file. */
+/** Imports a micro benchmark file. */
 export async function loadMicro(file: string): Promise<MicroBench> {
   const loaded: Partial<MicroBench> = await import(`./${file}`);
   if (typeof loaded.run !== "function")

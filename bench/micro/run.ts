@@ -1,4 +1,4 @@
-// Runs the micro benchmarks of this folder and prints their figures.
+// Runs the micro benchmarks in `bench/micro` and prints their figures.
 // Usage: bun bench/micro/run.ts [part of a name …] [--tiny] [--json]
 
 import { parseArgs } from "node:util";

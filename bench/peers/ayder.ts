@@ -1,11 +1,11 @@
-// Runs Ayder in the comparison, with the same interface as the other systems.
+// Runs Ayder in the benchmark against other systems, behind the same interface as those systems.
 
 import { batchWork, produceWork } from "../../src/load/mod.ts";
 import { startMeasured, TARGET } from "../cluster-nodes.ts";
 import type { Peer, PeerWork, RunningPeer } from "./peer.ts";
 import { httpSlice } from "./slices.ts";
 
-/** Sends single records over HTTP/1.1 and HTTP/2, and batches as NDJSON over HTTP/1.1. */
+/** Ayder as a benchmarked system. Single records are sent over HTTP/1.1 and HTTP/2, batches as NDJSON over HTTP/1.1. */
 export const ayder: Peer = {
   name: "Ayder",
   durability: "written to the log and synced, on a majority",

@@ -1,4 +1,5 @@
-// The upper limit of the comparison: a route that reads the body, replies and stores nothing. It uses the same HTTP
+// The upper limit for throughput in the benchmark against other systems: a route that reads the body, replies and stores
+// nothing. It uses the same HTTP
 // server as Ayder, so no system on this server can be faster.
 
 import { produceWork } from "../../src/load/mod.ts";
@@ -6,7 +7,7 @@ import { startNoop } from "../load/servers.ts";
 import type { Peer, RunningPeer } from "./peer.ts";
 import { httpSlice } from "./slices.ts";
 
-/** Receives the same requests as Ayder for single records. Its replies have the same length. */
+/** A no-op server as a benchmarked system. It gets the same single-record requests as Ayder, and its replies have the same length. */
 export const ceiling: Peer = {
   name: "Nothing kept",
   durability: "none",

@@ -1,21 +1,21 @@
-// A client connection for protocols other than HTTP. It sets up a session, then sends the same request again after
+// A benchmark client's connection for protocols other than HTTP. It sets up a session, then sends the same request again after
 // each reply. It works like a connection of the HTTP load generator, so that no system has a faster client.
 
 import type { Socket } from "bun";
 import { connect, Outbox, type SocketUser } from "../../src/load/mod.ts";
 
-/** Counts the replies in received bytes. */
+/** Counts the replies in the bytes that a benchmark client receives from a server. */
 export interface ReplyReader {
-  /** Number of replies with an error. */
+  /** Number of the server's replies that reported an error. */
   readonly errors: number;
-  /** @returns the number of replies that end within `bytes`. */
+  /** Parses bytes received from the server. @returns the number of replies that end within `bytes`. */
   feed(bytes: Uint8Array): number;
 }
 
-/** The protocol of one connection. */
+/** How a benchmark connection talks to a server: session setup, the request to repeat, and the parser of replies. */
 export interface Dialogue {
   readonly port: number;
-  /** Sets up the session. Resolves when the server accepts requests. */
+  /** Performs the protocol's handshake on a new connection. Resolves when the server accepts requests. */
   greet(wire: Wire): Promise<void>;
   /** The bytes of the request to repeat, and the number of replies that the server sends for it. */
   readonly request: Uint8Array;
@@ -28,7 +28,7 @@ export class Wire implements SocketUser {
   readonly #outbox = new Outbox();
   #arrived: Uint8Array = new Uint8Array(0);
   #wanted: { resolve: (bytes: Uint8Array) => void; reject: (error: Error) => void } | undefined;
-  /** If set, this callback receives all further bytes, and `next` receives none. */
+  /** If set, this callback receives all further bytes from the socket, and `next` receives none. */
   listener: ((bytes: Uint8Array) => void) | undefined;
 
   static async open(port: number): Promise<Wire> {
@@ -41,7 +41,7 @@ export class Wire implements SocketUser {
     this.#outbox.write(bytes);
   }
 
-  /** Waits for at least one byte. @returns all bytes since the last call. Rejects if the server closes the connection. */
+  /** Waits for at least one byte from the server. @returns all bytes since the last call. Rejects if the server closes the connection. */
   next(): Promise<Uint8Array> {
     if (this.#arrived.length > 0) {
       const bytes = this.#arrived;
@@ -53,7 +53,7 @@ export class Wire implements SocketUser {
     });
   }
 
-  /** Reads until `isWhole` returns true. @returns all bytes since the last call. */
+  /** Reads from the socket until `isWhole` returns true. @returns all bytes received since the last call. */
   async until(isWhole: (bytes: Buffer) => boolean): Promise<Buffer> {
     let bytes = Buffer.alloc(0);
     while (!isWhole(bytes)) bytes = Buffer.concat([bytes, await this.next()]);
@@ -90,15 +90,15 @@ export class Wire implements SocketUser {
   }
 }
 
-/** Receives the events of a connection. */
+/** Callbacks through which a benchmark connection reports the server's replies. */
 export interface Follower {
-  /** Called when replies have arrived, with their number. */
+  /** Called when replies from the server have arrived, with their number. */
   replied(replies: number): void;
-  /** All replies to a request have arrived. @param sent Time of the request. @param now Time of the last reply. */
+  /** Called when all replies to a request have arrived. @param sent Time of the request. @param now Time of the last reply. */
   answered(sent: number, now: number): void;
 }
 
-/** Sends the request of `dialogue` again and again until it is closed. */
+/** A benchmark connection that repeats the request of `dialogue` until the connection is closed. */
 export class DialogueConnection {
   readonly #dialogue: Dialogue;
   readonly #follower: Follower;
@@ -111,7 +111,7 @@ export class DialogueConnection {
     this.#follower = follower;
   }
 
-  /** Number of replies with an error so far. */
+  /** Number of error replies that this connection has received so far. */
   get errors(): number {
     return this.#dialogue.reader.errors;
   }
@@ -125,7 +125,7 @@ export class DialogueConnection {
     this.#send(performance.now());
   }
 
-  /** Closes the connection. If the server closes it earlier, its replies are missing in the result. */
+  /** Closes the connection. If the server has closed it earlier, the benchmark result just counts fewer replies. */
   close(): void {
     this.#wire?.close();
     this.#wire = undefined;

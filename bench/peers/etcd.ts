@@ -1,4 +1,4 @@
-// Runs etcd in the comparison, over gRPC, which its own clients use, and over its HTTP gateway. A majority syncs each
+// Runs etcd in the benchmark against Ayder, over gRPC, which its own clients use, and over its HTTP gateway. A majority syncs each
 // put before the reply.
 
 import { rmSync } from "node:fs";
@@ -13,9 +13,9 @@ const START_MS_MAX = 20_000;
 const POLL_MS = 50;
 const KEY = "bench";
 
-/** A running cluster. */
+/** A running etcd cluster. */
 export interface RunningEtcd extends RunningPeer {
-  /** URL of the leader. */
+  /** URL of the etcd cluster's leader. */
   readonly url: string;
   readonly pids: readonly number[];
 }
@@ -29,7 +29,7 @@ export const etcd = {
   start,
 } as const satisfies Peer;
 
-/** A put request as JSON for the HTTP gateway. */
+/** An etcd put request as JSON, for etcd's HTTP gateway. */
 export const putWork = (valueBytes: number): Work => ({
   name: "put",
   request: {
@@ -44,7 +44,7 @@ export const putWork = (valueBytes: number): Work => ({
 });
 
 /**
- * A put request for gRPC. `PutRequest` has the key in field 1 and the value in field 2. Both must be shorter than 128
+ * An etcd put request for gRPC. `PutRequest` has the key in field 1 and the value in field 2. Both must be shorter than 128
  * bytes, because this encoder writes their lengths as one byte.
  */
 function grpcPutWork(valueBytes: number): Work {
@@ -64,7 +64,7 @@ function grpcPutWork(valueBytes: number): Work {
   };
 }
 
-/** Starts a cluster on free ports. @param count Number of nodes. */
+/** Starts an etcd cluster on free ports. @param count Number of nodes. */
 async function start(count: number): Promise<RunningEtcd> {
   await using stack = new AsyncDisposableStack();
   const directory = scratchDirectory("etcd");
@@ -82,7 +82,7 @@ async function start(count: number): Promise<RunningEtcd> {
     ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
     ...["--initial-cluster", list, "--initial-cluster-state", "new", "--logger", "zap"],
   ];
-  // A node is healthy only when a majority is running, so start all nodes before waiting for them.
+  // An etcd node is healthy only when a majority is running, so start all nodes before waiting for them.
   const running = await Promise.all(
     nodes.map((node) =>
       startProcess({

@@ -1,4 +1,4 @@
-// Runs NATS JetStream in the comparison, on one node or on three that replicate with Raft. A node syncs each message
+// Runs NATS JetStream in the benchmark against Ayder, on one node or on three that replicate with Raft. A node syncs each message
 // before it acknowledges it.
 
 import { rmSync, writeFileSync } from "node:fs";
@@ -17,7 +17,7 @@ const HELLO = Buffer.from(
   'CONNECT {"verbose":false,"pedantic":false,"lang":"bench","version":"1","protocol":1}\r\nPING\r\n',
 );
 
-/** Publishes a message and waits for its acknowledgement. For a batch, publishes all messages before it waits. */
+/** NATS JetStream as a benchmarked system. The client waits for the acknowledgement of each message, or of a whole batch. */
 export const nats: Peer = {
   name: "NATS JetStream",
   durability: "written to the file and synced (sync_interval: always), on a majority",
@@ -26,7 +26,7 @@ export const nats: Peer = {
   start,
 };
 
-/** `sync_interval: always` needs version 2.10. Debian 12 has 2.9. Debian 13 has 2.10, which also runs on Debian 12. */
+/** `sync_interval: always` needs NATS 2.10. Debian 12 has 2.9. Debian 13 has 2.10, which also runs on Debian 12. */
 function missing(): string | undefined {
   const howTo =
     "apt-get install -y nats-server of Debian 13 or later: 2.10 is the first with sync_interval: always";
@@ -100,7 +100,7 @@ async function greet(wire: Wire): Promise<void> {
   await wire.until((bytes) => bytes.includes("PONG\r\n"));
 }
 
-/** Creates the stream with a replica on each node. @returns the leader of the stream. */
+/** Creates the JetStream stream with a replica on each NATS node. @returns the leader of the stream. */
 async function createStream(nodes: readonly NatsNode[]): Promise<NatsNode> {
   const config = JSON.stringify({
     name: STREAM,
@@ -111,7 +111,7 @@ async function createStream(nodes: readonly NatsNode[]): Promise<NatsNode> {
     num_replicas: nodes.length,
   });
   let said = "";
-  // The cluster first elects a leader that creates streams. Until then, the request fails or gets no reply.
+  // The NATS cluster must first elect the leader that creates streams. Until then, the request fails or gets no reply.
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     said = await ask(nodes[0] as NatsNode, `$JS.API.STREAM.CREATE.${STREAM}`, config).catch(String);
     const leader = /"leader":\s*"(\w+)"/.exec(said)?.[1];
@@ -160,7 +160,7 @@ function dialogue(port: number, { records, valueBytes }: PeerWork): Dialogue {
 }
 
 /**
- * Counts acknowledgements. Each has a line with the subject and a line with JSON. The server sends nothing else during a
+ * Counts JetStream's publish acknowledgements. Each has a line with the subject and a line with JSON. The server sends nothing else during a
  * measurement.
  */
 class AckReader implements ReplyReader {

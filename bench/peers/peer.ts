@@ -2,7 +2,7 @@
 
 import type { CpuFigures, LatencySummary } from "../../src/load/mod.ts";
 
-/** The load, which is the same for all systems: durable writes with one request in flight on each connection. */
+/** The benchmark workload, which is the same for all systems: durable writes with one request in flight on each connection. */
 export interface PeerWork {
   /** Number of requests in flight on all connections together. */
   readonly inFlight: number;
@@ -13,7 +13,7 @@ export interface PeerWork {
   readonly warmupMs: number;
 }
 
-/** Result of one measurement interval. */
+/** Throughput, latency and CPU time of a benchmarked system during one measurement interval. */
 export interface PeerSlice {
   readonly repliesPerSecond: number;
   readonly recordsPerSecond: number;
@@ -25,11 +25,11 @@ export interface PeerSlice {
   readonly server: CpuFigures;
 }
 
-/** A protocol or API for writes to a running system. A system can have several. */
+/** A protocol or API through which the benchmark writes to a running system. A system can have several. */
 export interface PeerWay {
   /** Name of the protocol's row in the results table. */
   readonly name: string;
-  /** Whether a request can contain several records. */
+  /** Whether one request of this protocol can contain several records. */
   readonly takesBatches: boolean;
   slice(work: PeerWork): Promise<PeerSlice>;
 }
@@ -42,15 +42,15 @@ export interface RunningPeer extends AsyncDisposable {
   readonly ways: readonly PeerWay[];
 }
 
-/** A system to compare with. */
+/** A system in the comparative benchmark, such as Ayder, etcd or Redis. */
 export interface Peer {
   readonly name: string;
-  /** What the system guarantees for an acknowledged write, with the settings of this comparison. */
+  /** What the benchmarked system guarantees for an acknowledged write, with the settings that the benchmark uses. */
   readonly durability: string;
-  /** Numbers of nodes to measure: 1, and 3 if a majority can store a write before the reply. */
+  /** Cluster sizes to benchmark: 1, and also 3 if the system can store a write on a majority before it replies. */
   readonly sizes: readonly number[];
-  /** How to install the system, or undefined if it is installed. */
+  /** Returns instructions for installing the benchmarked system, or undefined if it is installed. */
   missing(): string | undefined;
-  /** Starts `nodes` nodes on free ports, with their data in temporary directories. */
+  /** Starts `nodes` nodes of the benchmarked system on free ports, with their data in temporary directories. */
   start(nodes: number): Promise<RunningPeer>;
 }

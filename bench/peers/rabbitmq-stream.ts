@@ -41,14 +41,14 @@ const list = (parts: readonly Buffer[]): Buffer => Buffer.concat([u32(parts.leng
 const frame = (key: number, ...parts: readonly Buffer[]): Buffer =>
   blob(Buffer.concat([u16(key), u16(VERSION), ...parts]));
 
-/** The end of the frame that begins at `at`, or undefined if the frame is incomplete. */
+/** The end position of the RabbitMQ stream protocol frame that begins at `at`, or undefined if the frame is incomplete. */
 function endOf(bytes: Buffer, at: number): number | undefined {
   if (bytes.length - at < 4) return undefined;
   const end = at + 4 + bytes.readUInt32BE(at);
   return end <= bytes.length ? end : undefined;
 }
 
-/** Sends a request with a correlation id and waits for its response. */
+/** Sends a request with a correlation id to RabbitMQ and waits for its response. */
 async function ask(wire: Wire, key: number, ...parts: readonly Buffer[]): Promise<void> {
   wire.send(frame(key, u32(key), ...parts));
   const reply = await wire.until((bytes) => endOf(bytes, 0) !== undefined);
@@ -58,7 +58,7 @@ async function ask(wire: Wire, key: number, ...parts: readonly Buffer[]): Promis
     throw new Error(`Request ${key} of the stream protocol: answer ${answered}, code ${code}`);
 }
 
-/** Logs in as the default user `guest`, and accepts the settings that the server proposes. */
+/** Logs in to RabbitMQ as the default user `guest`, and accepts the settings that the server proposes. */
 export async function openSession(wire: Wire): Promise<void> {
   await ask(wire, KEY.peerProperties, list([]));
   await ask(wire, KEY.saslHandshake);
@@ -70,7 +70,7 @@ export async function openSession(wire: Wire): Promise<void> {
       blob(Buffer.from("\0guest\0guest")),
     ),
   );
-  // The server sends its reply and then, without a request, a frame with its proposed settings.
+  // RabbitMQ sends its reply and then, unrequested, a frame with its proposed connection settings.
   await wire.until((bytes) => {
     const end = endOf(bytes, 0);
     return end !== undefined && endOf(bytes, end) !== undefined;
@@ -79,7 +79,7 @@ export async function openSession(wire: Wire): Promise<void> {
   await ask(wire, KEY.open, string("/"));
 }
 
-/** Creates the stream with `copies` replicas. The node at `port` becomes its leader. */
+/** Creates the RabbitMQ stream with `copies` replicas. The node at `port` becomes the stream's leader. */
 export async function createStream(port: number, copies: number): Promise<void> {
   const wire = await Connection.open(port);
   try {
@@ -95,14 +95,14 @@ export async function createStream(port: number, copies: number): Promise<void> 
   }
 }
 
-/** Publishes `records` messages in one frame and waits until all are confirmed. */
+/** Publishes `records` messages to RabbitMQ in one frame and waits until all are confirmed. */
 export function publishDialogue(port: number, { records, valueBytes }: PeerWork): Dialogue {
   const message = blob(Buffer.alloc(valueBytes, "x"));
   return {
     port,
     greet: async (wire) => {
       await openSession(wire);
-      // A publisher without a name has no deduplication, so requests can repeat their publishing ids.
+      // RabbitMQ does not deduplicate for a publisher without a name, so requests can repeat their publishing ids.
       await ask(wire, KEY.declarePublisher, u8(PUBLISHER), string(""), string(STREAM));
     },
     request: frame(
@@ -115,7 +115,7 @@ export function publishDialogue(port: number, { records, valueBytes }: PeerWork)
   };
 }
 
-/** Counts confirmed messages. A frame can confirm any number of them. */
+/** Counts the messages that RabbitMQ has confirmed. One frame can confirm any number of messages. */
 class ConfirmReader implements ReplyReader {
   errors = 0;
   #rest = Buffer.alloc(0);

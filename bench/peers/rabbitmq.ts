@@ -1,4 +1,4 @@
-// Runs RabbitMQ streams, which are append-only logs, in the comparison, on one node or three. A message is confirmed
+// Runs RabbitMQ streams, which are append-only logs, in the benchmark against Ayder, on one node or three. A message is confirmed
 // when a majority has written it. RabbitMQ does not sync it before that.
 
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -14,8 +14,8 @@ const HOST = "localhost";
 const READY_MS_MAX = 60_000;
 
 /**
- * Publishes to a stream over its binary protocol and waits for confirmations. A batch is one frame with many
- * messages.
+ * RabbitMQ as a benchmarked system. The client publishes over the stream protocol and waits for confirmations. A batch is one
+ * frame with many messages.
  */
 export const rabbitmq: Peer = {
   name: "RabbitMQ streams",
@@ -54,7 +54,7 @@ async function start(count: number): Promise<RunningPeer> {
   for (const process of running) stack.use(process);
   for (const node of nodes.slice(1)) joinCluster(node, nodes[0] as RabbitNode);
   const [leader] = nodes as [RabbitNode];
-  // The node that gets this request becomes the leader of the stream. The other nodes have replicas.
+  // The RabbitMQ node that is asked to create the stream becomes its leader. The other nodes hold replicas.
   await createStream(leader.stream, count);
   const pids = running.map(({ pid }) => machineOf(pid));
   const owned = stack.move();
@@ -72,7 +72,7 @@ async function start(count: number): Promise<RunningPeer> {
   };
 }
 
-/** Creates the files and settings of a node. They replace those of the RabbitMQ installation on this machine. */
+/** Creates the files and settings of a RabbitMQ node. They are used instead of those of the installation on this machine. */
 function settle(directory: string, number: number, names: number): RabbitNode {
   const name = `bench${number}@${HOST}`;
   const home = join(directory, name);
@@ -100,7 +100,7 @@ function settle(directory: string, number: number, names: number): RabbitNode {
       RABBITMQ_MNESIA_BASE: join(home, "mnesia"),
       RABBITMQ_LOG_BASE: join(home, "log"),
       RABBITMQ_PID_FILE: join(home, "pid"),
-      // Disable busy waiting, because the other systems use the same processors.
+      // Disable busy waiting in the Erlang VM, because the other benchmarked systems use the same processors.
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS:
         "+sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}",
       ERL_EPMD_PORT: String(names),
@@ -141,7 +141,7 @@ function joinCluster(node: RabbitNode, first: RabbitNode): void {
   ctl(node, "start_app");
 }
 
-/** Finds the Erlang virtual machine, which does the work. It is a child process of a shell script. */
+/** Finds the process id of RabbitMQ's Erlang virtual machine, which is a child of the startup shell script. */
 function machineOf(pid: number): number {
   const children = Bun.spawnSync(["ps", "-o", "pid=,comm=", "--ppid", String(pid)]).stdout;
   const found = /(\d+)\s+beam/.exec(children.toString());

@@ -1,4 +1,4 @@
-// Runs Redis Streams in the comparison. Redis syncs each write before its reply, which is its strongest durability
+// Runs Redis Streams in the benchmark against Ayder. Redis syncs each write before its reply, which is its strongest durability
 // setting.
 
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
@@ -12,7 +12,8 @@ const DOLLAR = 36;
 const MINUS = 45;
 
 /**
- * Sends `XADD` without pipelining. A batch is a pipeline of `XADD` commands. Redis runs with `appendonly yes` and
+ * Redis as a benchmarked system. A single record is one `XADD` without pipelining. A batch is a pipeline of `XADD`
+ * commands. Redis runs with `appendonly yes` and
  * `appendfsync always`, and without snapshots.
  */
 export const redis: Peer = {
@@ -50,7 +51,7 @@ async function start(): Promise<RunningPeer> {
   };
 }
 
-/** Sends a PING. A successful connection is not enough, because Redis accepts connections while it loads its file. */
+/** Checks with a PING that Redis is ready. Connecting is not enough: Redis accepts connections while it still loads its data. */
 async function answers(port: number): Promise<boolean> {
   const wire = await Wire.open(port);
   try {
@@ -72,13 +73,13 @@ function dialogue(port: number, { records, valueBytes }: PeerWork): Dialogue {
   };
 }
 
-/** Encodes a command as an array of bulk strings. */
+/** Encodes a Redis command as a RESP array of bulk strings. */
 function encodeCommand(parts: readonly string[]): Uint8Array {
   const text = parts.map((part) => `$${Buffer.byteLength(part)}\r\n${part}\r\n`).join("");
   return Buffer.from(`*${parts.length}\r\n${text}`);
 }
 
-/** Counts replies. A reply is a single line, or a bulk string: a line with its length and a line with its value. */
+/** Counts Redis replies. A reply is a single line, or a bulk string: a line with its length and a line with its value. */
 class RespReader implements ReplyReader {
   errors = 0;
   #lines = 0;

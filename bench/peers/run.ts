@@ -1,4 +1,4 @@
-// Compares durable writes of Ayder and of other systems, in turns on the same machine and with similar clients. Skips
+// Compares durable writes of Ayder and of other systems, in alternating rounds on the same machine and with similar clients. Skips
 // systems that are not installed, and prints how to install them.
 // Usage: bun bench/peers/run.ts [--rounds 7] [--seconds 3] [--sections single,batch,cluster] [--without "etcd,NATS JetStream"]
 //        [--in-flight 64] [--bytes 64] [--name peers]; AYDER_BINARY selects another binary than that in dist.
@@ -34,7 +34,7 @@ const { values } = parseArgs({
   },
 });
 
-/** One section of the comparison: a kind of load and a number of nodes. */
+/** One section of the benchmark against other systems: a kind of load and a number of nodes. */
 interface Section {
   readonly key: string;
   readonly title: string;
@@ -72,7 +72,7 @@ const ALL: readonly Section[] = [
   },
 ];
 
-/** The results of one system and protocol, summarised over all rounds. */
+/** The benchmark results of one system and protocol, summarised over all rounds. */
 interface Standing {
   readonly name: string;
   readonly recordsPerSecond: number;

@@ -42,7 +42,7 @@ function figures(
   };
 }
 
-/** Keeps `work.inFlight` connections busy, each with its own session. Rejects if a reply contains an error. */
+/** Benchmarks a system over its own protocol on `work.inFlight` busy connections. Rejects if a reply contains an error. */
 export async function dialogueSlice(
   dialogue: () => Dialogue,
   pids: readonly number[],
@@ -96,7 +96,7 @@ export async function dialogueSlice(
 /** Maximum number of HTTP/2 connections. Clients usually send many requests over few connections. */
 const HTTP2_CONNECTIONS = 8;
 
-/** Measures a system over HTTP for one interval. */
+/** Benchmarks a system over HTTP for one measurement interval. */
 export async function httpSlice(
   target: { readonly url: string; readonly protocol: "http1" | "http2"; readonly work: Work },
   pids: readonly number[],

@@ -1,5 +1,5 @@
-// Backups of one node, which may be a leader or a follower. A backup holds what is applied when it starts, and its client reads
-// it piece by piece. Only a few can run at the same time, since each holds files open.
+// Backups of one node, which may be a leader or a follower. A backup holds the state that is applied when the backup starts, and its client reads
+// it piece by piece. Only a few backups can run at the same time, since each holds files open.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
 import {
@@ -17,21 +17,21 @@ import type { Replica } from "../replica/mod.ts";
 import { StateHash } from "./state-hash.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
-/** A backup that a client reads. */
+/** A backup in progress, which an HTTP client downloads piece by piece. */
 export interface BackupStream {
   readonly appliedIndex: number;
   /**
-   * Returns the next bytes: none while the state's hash is computed, and undefined after the end. Allows one call at a time.
-   * Rejects when a read from the disk fails.
+   * Returns the next bytes of the backup: an empty array while the state hash is computed, and undefined after the end.
+   * Allows one call at a time. Rejects when a read from the disk fails.
    */
   next(): Promise<Uint8Array | undefined>;
-  /** Ends the backup, complete or not. */
+  /** Closes the backup stream, whether or not the client has read all of it. */
   close(): void;
 }
 
 const NOTHING_YET = new Uint8Array(0);
 
-/** Makes backups, and counts them. */
+/** Creates the backup streams of a node, and counts them for metrics. */
 export class Backups {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -46,7 +46,7 @@ export class Backups {
     this.#tuning = tuning;
   }
 
-  /** Starts a backup of everything that is applied now. */
+  /** Starts a backup of the node's state up to the last applied log entry. */
   open({ held, skipsDamage = false }: BackupOptions = {}): Result<BackupStream, Refusal> {
     const replica = this.#replica;
     const { backupsMax, backupPieceBytes } = this.#tuning;

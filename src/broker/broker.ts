@@ -44,7 +44,7 @@ export type TopicView = Readonly<Pick<Topic, "id" | "name" | "partitions" | "mod
  */
 const topicWaitKey = (name: string): number => -(2 ** 32) - hash32(encodeText(name));
 
-/** One node's broker. */
+/** The broker of one node: the entry point through which the HTTP API reads and writes topics, groups and keys. */
 export class Broker {
   readonly replica: Replica;
   readonly tuning: BrokerTuning;
@@ -135,12 +135,12 @@ export class Broker {
     };
   }
 
-  /** Identifies the log. A restored data directory has another id, because offsets of the old log are meaningless there. */
+  /** The id of the node's log. A restored data directory has another id, because offsets of the old log are meaningless there. */
   get logId(): string {
     return this.replica.self.clusterId;
   }
 
-  /** The last batch that this node has applied: reads show its changes. */
+  /** The batch id (log index) of the last entry that this node has applied. Reads include the changes of that entry. */
   get appliedBatchId(): number {
     return this.replica.appliedIndex;
   }
@@ -156,16 +156,16 @@ export class Broker {
   }
 
   /**
-   * Every write calls this before it looks up anything. Undefined when this node accepts writes. Otherwise
-   * `redirect_to_leader` (with the field `leader_url`), `not_leader`, `no_quorum` or `not_ready`.
+   * Returns undefined when this node accepts writes, otherwise the refusal `redirect_to_leader` (with the field
+   * `leader_url`), `not_leader`, `no_quorum` or `not_ready`. Every write request calls this before it looks up anything.
    */
   writeGate(): Refusal | undefined {
     return this.replica.gate.refusal;
   }
 
   /**
-   * Every read of a rocket topic calls this, because only the leader has its records. Undefined when this node is the leader,
-   * even while it accepts no writes; otherwise the same refusals as `writeGate`.
+   * Returns undefined when this node is the leader, even while it accepts no writes; otherwise the same refusals as
+   * `writeGate`. Every read of a rocket (in-memory) topic calls this, because only the leader has the topic's records.
    */
   leaderGate(): Refusal | undefined {
     return this.replica.isLeading ? undefined : this.replica.gate.refusal;
@@ -175,7 +175,7 @@ export class Broker {
     return this.replica.state.byName(name);
   }
 
-  /** Number of topics deleted since the start. When it changes, cached topic ids may be stale. */
+  /** Number of topics deleted since the node started. When the number changes, cached topic ids may be stale. */
   get topicsDeleted(): number {
     return this.replica.state.topicsDeleted;
   }
@@ -184,7 +184,7 @@ export class Broker {
     return this.replica.state.topics();
   }
 
-  /** Readable range of a partition, and the stored bytes of its records: keys, values and headers. */
+  /** The readable offset range of a partition, and the stored bytes of its records: keys, values and headers. */
   partition(topicId: number, partition: number) {
     const topic = this.replica.state.byId(topicId);
     if (topic?.mode === "rocket") return this.rocket.range(topic, partition);
@@ -195,12 +195,12 @@ export class Broker {
     };
   }
 
-  /** Committed offsets of groups, in the order of group names and partitions, from the first group or after a given one. */
+  /** A topic's committed offsets, sorted by consumer group name and partition. Starts at the first group, or after the group `after`. */
   groups(topicId: number, after?: Uint8Array) {
     return this.replica.state.groups.of(topicId, after);
   }
 
-  /** The committed offsets of a group by partition; -1: it has none. Undefined: the partition does not have the group. */
+  /** A consumer group's committed offset in each partition. -1: nothing committed. Undefined: the group does not exist there. */
   groupOffsets(topicId: number, group: string): readonly (number | undefined)[] {
     const { groups } = this.replica.state;
     const name = encodeText(group);
@@ -209,7 +209,7 @@ export class Broker {
     );
   }
 
-  /** The committed offset of a group whose consumer is about to read from there; undefined when it has none. */
+  /** The committed offset of a consumer group that is about to read the partition; undefined when the group has committed none. */
   committedOffset(topicId: number, partition: number, group: string): number | undefined {
     const name = encodeText(group);
     const found = this.replica.state.groups.get(topicId, partition, name);
@@ -218,7 +218,7 @@ export class Broker {
     return found;
   }
 
-  /** The retention rule of a topic; 0: no limit. */
+  /** The retention limits (age and bytes) of a topic; 0 means no limit. */
   retention(topicId: number) {
     const topic = this.replica.state.byId(topicId);
     return topic === undefined
@@ -227,14 +227,14 @@ export class Broker {
   }
 
   /**
-   * Submits a produce request. Returns undefined when it was accepted: the sink gets the outcome later. Returns a refusal when it
-   * was not: the sink is not called, and nothing of the request has entered the log.
+   * Submits a produce request. Returns undefined when the request is accepted: the `ProduceSink` callback gets the outcome
+   * later. Otherwise returns a refusal: the callback is not called, and nothing of the request has entered the log.
    */
   produce(waiter: number, request: ProduceRequest): Refusal | undefined {
     try {
       return this.#producer.produce(waiter, request);
     } catch (error) {
-      // The open entry may hold a part of the request, and must never be written.
+      // The log entry being built may hold a part of the failed request, so that entry must never be written.
       throw new InvariantError("A produce request is accepted completely or refused", {
         cause: error,
       });
@@ -242,8 +242,8 @@ export class Broker {
   }
 
   /**
-   * Submits a write of a key, as `produce` submits records. In the outcome `firstOffset` is the `cas` of the key, and `count` is
-   * 0 when nothing was deleted.
+   * Submits a key-value put or deletion, as `produce` submits records. In the outcome, `firstOffset` is the key's `cas`
+   * version, and `count` is 0 when nothing was deleted.
    */
   writeKey(waiter: number, request: KvWrite): Refusal | undefined {
     try {
@@ -256,8 +256,8 @@ export class Broker {
   }
 
   /**
-   * Submits a transaction, as `produce` submits records. `note` gets the outcome before the sink is called. For a repeated
-   * idempotency key it gets the outcome of the first transaction.
+   * Submits a transaction, as `produce` submits records. `note` gets the outcome before the `ProduceSink` callback is
+   * called. For a repeated idempotency key, `note` gets the outcome of the first transaction.
    */
   transact(
     waiter: number,
@@ -271,7 +271,7 @@ export class Broker {
     }
   }
 
-  /** Reads a key. `KeyReads` documents this method, `hasExpired` and `listKeys`. */
+  /** Reads a key of the key-value store. `KeyReads` documents this method, `hasExpired` and `listKeys`. */
   readKey(namespace: string, key: Uint8Array) {
     return this.#keyReads.read(namespace, key);
   }
@@ -284,17 +284,17 @@ export class Broker {
     return this.#keyReads.list(request, take);
   }
 
-  /** Milliseconds until a key expires, by the log's time, and at least 1; 0 when it never expires. */
+  /** Milliseconds until a key-value entry expires, by the log's clock, and at least 1; 0 when it never expires. */
   timeLeft(deadlineMs: number): number {
     return deadlineMs === 0 ? 0 : Math.max(1, deadlineMs - this.replica.time.now());
   }
 
-  /** Changes of a namespace's keys, from a log entry on. See `KeyChanges`. */
+  /** Reads the changes to a key-value namespace, from log index `from` on. See `KeyChanges`. */
   keyChanges(namespace: string, from: number) {
     return this.#keyChanges.read(namespace, from);
   }
 
-  /** Calls `wake` once, in a later turn, when the entry `from` or a later one may have changed a namespace. */
+  /** Calls `wake` once, asynchronously, when a log entry at index `from` or later may have changed a key-value namespace. */
   onKeyChange(namespace: string, from: number, wake: () => void): () => void {
     const { kv, readers } = this.replica;
     const known = kv.namespace(namespace);
@@ -316,7 +316,7 @@ export class Broker {
   deleteTopic(name: string): ReturnType<Controls["deleteTopic"]> {
     const topic = this.replica.state.byName(name);
     if (topic?.mode !== "rocket") return this.#controls.deleteTopic(name);
-    // The records of rocket topics are not in the log, so they are counted here.
+    // The records of rocket (in-memory) topics are not in the log, so the broker counts them before it deletes the topic.
     const deletedRecords = this.rocket.recordsOf(topic);
     return this.#controls
       .deleteTopic(name)
@@ -357,7 +357,7 @@ export class Broker {
     return this.#controls.setRetention(request);
   }
 
-  /** Runs retention once with these limits over all topics; 0: no limit. */
+  /** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. */
   collect(request: {
     readonly maxAgeMs: number;
     readonly maxBytes: number;
@@ -369,23 +369,23 @@ export class Broker {
       .then(() => succeed({ sealedBytesAfter: this.replica.log.segmentBytes }));
   }
 
-  /** Starts compaction in the background. */
+  /** Starts the compaction of the log files in the background. */
   compact(): void {
     this.retentionPass.start();
     this.replica.log.reclaimNow();
     this.replica.log.maintain(this.replica.appliedIndex);
   }
 
-  /** Reads records. Returns them directly, without a promise, when they are in memory. */
+  /** Reads records of a partition. Returns them directly, without a promise, when they are in memory. */
   read(request: {
     readonly topicId: number;
     readonly partition: number;
-    /** The first offset to read, within the readable range. */
+    /** The first offset to read. Must be within the partition's readable range. */
     readonly offset: number;
     readonly maxRecords: number;
-    /** Approximate limit for the bytes of values. A result may exceed it, and always has at least the first record. */
+    /** Approximate limit for the bytes of record values in one read. A result may exceed it, and always has at least the first record. */
     readonly maxBytes: number;
-    /** Receives the records of other partitions that the read comes across in the log. Unused for rocket topics. */
+    /** Receives the records of other partitions that the read comes across in the log. Unused for rocket (in-memory) topics. */
     readonly passed?: PassedRecords | undefined;
   }): RecordBatch | Promise<RecordBatch> {
     const { topicId, partition } = request;
@@ -418,7 +418,7 @@ export class Broker {
   }
 
   /**
-   * Calls `wake` once, in a later turn, when the partition has a record at `offset` or the topic was deleted. Returns a function
+   * Calls `wake` once, asynchronously, when the partition has a record at `offset` or the topic was deleted. Returns a function
    * that cancels the call, as do `onTopic` and `onKeyChange`.
    */
   onRecords(topicId: number, partition: number, offset: number, wake: () => void): () => void {
@@ -436,12 +436,12 @@ export class Broker {
     return cancel;
   }
 
-  /** Calls `wake` once, in a later turn, when any partition of a topic gets a new record or the topic was deleted. */
+  /** Calls `wake` once, asynchronously, when any partition of a topic gets a new record or the topic was deleted. */
   onAnyRecord(topicId: number, wake: () => void): () => void {
     return this.replica.readers.add(topicRecordsKey(topicId), 0, wake);
   }
 
-  /** Calls `wake` once, in a later turn, when a topic of this name may exist. */
+  /** Calls `wake` once, asynchronously, when a topic with the given name may have been created. */
   onTopic(name: string, wake: () => void): () => void {
     const { replica } = this;
     const key = topicWaitKey(name);
@@ -461,15 +461,15 @@ export class Broker {
     return new Promise((resolve) => this.replica.reads.barrier(timeoutMs, resolve));
   }
 
-  /** Computes the state's hash in one step, which blocks the event loop: not for a node that serves requests. */
+  /** Computes the hash of the applied state in one step. That blocks the event loop, so do not use it on a node that serves requests. */
   stateHash(): { readonly appliedIndex: number; readonly hash: string } {
     const { appliedIndex, kv, state } = this.replica;
     return { appliedIndex, hash: hashState(state, kv) };
   }
 
   /**
-   * Starts a hash of the present state, which the caller then computes step by step. All nodes with the same applied index get
-   * the same hash.
+   * Starts a hash of the node's applied state, which the caller then computes step by step. All nodes with the same
+   * applied index get the same hash.
    */
   beginStateHash(): {
     readonly appliedIndex: number;
@@ -495,22 +495,22 @@ export class Broker {
       /** Node id of the leader; undefined when none is known. */
       leaderId: this.replica.isRemoved ? undefined : raft.leaderId,
       term: raft.term,
-      /** Increases with every change of the membership. */
+      /** The membership epoch, which increases with every change of the cluster's members. */
       epoch,
       /** Whether a membership change is still uncommitted. */
       isChanging: this.replica.consensus.isChangingMembers,
       featureLevel: this.replica.state.featureLevel,
       nodes: members.map(({ nodeId, address, priority }) => ({
         nodeId,
-        /** The address at which peers reach the member, `host:port`; empty for a node without peers. */
+        /** The address at which peers reach the cluster member, `host:port`; empty for a node without peers. */
         address,
-        /** Base URL of the member's HTTP address, without a slash at the end; empty when it is not known. */
+        /** Base URL of the cluster member's HTTP API, without a trailing slash; empty when the URL is not known. */
         httpUrl: this.replica.gate.urlOf(nodeId),
-        /** Of the nodes that could lead, the one with the highest priority becomes leader. */
+        /** Election priority: of the nodes that could lead, the node with the highest priority becomes leader. */
         priority,
         isVoter: voters.includes(nodeId),
         isLearner: learners.includes(nodeId),
-        /** The highest feature level that the node supports; undefined while it is not connected to this node. */
+        /** The highest feature level that the cluster member supports; undefined while the member is not connected to this node. */
         featureLevel: this.replica.settings.levelOf(nodeId),
         health: healthOf(this.replica, nodeId),
       })),

@@ -31,13 +31,13 @@ type Evaluated<T> =
   | { readonly answer: Result<T, Refusal> }
   | { readonly commands: readonly ControlCommand[]; readonly outcome: () => Result<T, Refusal> };
 
-/** Limits of the broker's state, checked by the leader before it proposes. */
+/** Limits that the leader checks before it proposes a change of topics or consumer groups. */
 export interface ControlLimits {
   readonly topicsMax: number;
   readonly partitionsMax: number;
   /** Maximum number of consumer groups. A group counts once for each partition that it reads. */
   readonly groupsMax: number;
-  /** Milliseconds after which an unused group expires; 0: never. */
+  /** Milliseconds after which an unused consumer group expires; 0: never. */
   readonly groupIdleMsMax: number;
   /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
   readonly waitingMax: number;
@@ -59,7 +59,7 @@ export class Controls {
     this.#limits = limits;
   }
 
-  /** Evaluates a request once all earlier ones are applied. */
+  /** Queues a request to change topics or retention, and evaluates it once all earlier such requests are applied. */
   submit<T>(evaluate: () => Evaluated<T>): Promise<Result<T, Refusal>> {
     if (this.#queue.length >= this.#limits.waitingMax) return Promise.resolve(fail(TOO_MANY));
     return new Promise((resolve) => {
@@ -84,7 +84,7 @@ export class Controls {
     });
   }
 
-  /** Runs the queued requests. Uses a loop instead of recursion, because thousands may be answered at once. */
+  /** Runs the queued topic and retention requests. Uses a loop instead of recursion, because thousands may be answered at once. */
   #next(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -209,7 +209,7 @@ export class Controls {
     });
   }
 
-  /** Raises the start offset of one partition, at most to its end. Removes nothing when the topic does not exist. */
+  /** Raises the start offset of one partition, at most to its end offset. Removes nothing when the topic does not exist. */
   deleteBefore(request: {
     readonly topic: string;
     readonly partition: number;
@@ -244,7 +244,7 @@ export class Controls {
     const below = topic.bytesBelow[partition] ?? 0;
     return bytesBetween(log, topic.id, partition, floor, startOffset).then((bytes) => {
       if (bytes !== undefined) return this.#raise(topic, partition, startOffset, below + bytes);
-      // Records can disappear during the count only by a deletion. Any other gap is permanent, and a retry would never end.
+      // While records are counted, only a deletion can remove them. Any other gap in the offsets is permanent, so a retry would never end.
       if (state.byId(topic.id) === undefined || topic.startOffset[partition] !== floor)
         return this.#deleteBefore(request, isSettled);
       throw new DamagedRecords(

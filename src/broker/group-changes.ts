@@ -1,5 +1,5 @@
-// Decides changes of consumer groups: commits, resets and deletions. They are not queued, because they do not depend on each
-// other, and many of them share one log entry.
+// Decides changes of consumer groups: offset commits, offset resets and deletions. These changes are not queued, because
+// they do not depend on each other, and many of them share one log entry.
 
 import { encodeText } from "../lib/bytes.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -18,40 +18,40 @@ import { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import { settled, TOO_MANY } from "./settled.ts";
 
-/** An offset of one partition. */
+/** A partition number, and an offset in that partition. */
 export interface PartitionOffset {
   readonly partition: number;
   readonly offset: number;
 }
 
-/** Outcome of a commit in one partition. */
+/** Outcome of a consumer group's offset commit in one partition. */
 export interface Committed {
-  /** The group's committed offset now; undefined: the partition has no record to commit. */
+  /** The consumer group's committed offset after the commit; undefined when the partition has no record to commit. */
   readonly committedOffset: number | undefined;
-  /** The group had already committed a higher offset, and keeps it. */
+  /** Whether the commit was ignored because the consumer group had already committed a higher offset. */
   readonly isIgnored: boolean;
 }
 
-/** A request to commit offsets of a group. */
+/** A request to commit offsets of a consumer group. */
 interface CommitRequest {
   readonly topic: string;
   readonly group: string;
   readonly offsets: readonly PartitionOffset[];
 }
 
-/** A request to set where a group continues. */
+/** A request to reset the offsets at which a consumer group continues reading. */
 export interface ResetRequest {
   readonly topic: string;
   readonly group: string;
-  /** The partition to change. Undefined: all partitions. */
+  /** The partition in which the consumer group's offset is reset. Undefined: all partitions. */
   readonly partition: number | undefined;
-  /** The next offset that the group reads: one for all partitions, or a list with one per partition. */
+  /** The next offset that the consumer group reads: one value for all partitions, or a list with a value per partition. */
   readonly to: "earliest" | "latest" | number | readonly number[];
-  /** If true, the reset changes nothing and only reports what would change. */
+  /** If true, the offset reset changes nothing and only reports what would change. */
   readonly isDryRun: boolean;
 }
 
-/** Where a group is in one partition after a reset. Undefined: it has no committed offset. */
+/** A consumer group's committed offset in one partition, before and after a reset. Undefined: no committed offset. */
 export interface Moved {
   readonly partition: number;
   readonly committedOffset: number | undefined;
@@ -64,7 +64,7 @@ type Answer<T> = Promise<Result<T, Refusal>>;
 
 const refused = (refusal: Refusal): Answer<never> => Promise.resolve(fail(refusal));
 
-/** The readable range of a partition. */
+/** Returns the readable offset range of a partition. */
 type RangeOf = (
   topicId: number,
   partition: number,
@@ -79,8 +79,8 @@ export class GroupChanges {
   readonly #waitingMax: number;
 
   /**
-   * @param rangeOf The readable range of a partition. Records of rocket topics are not in the log.
-   * @param waitingMax Changes that may wait for their log entry.
+   * @param rangeOf Returns a partition's readable offset range, also for rocket (in-memory) topics, whose records are not in the log.
+   * @param waitingMax Maximum number of consumer group changes that may wait for their log entry.
    */
   constructor(
     replica: Replica,
@@ -97,7 +97,7 @@ export class GroupChanges {
   }
 
   /**
-   * Commits a group's offsets in one or several partitions, all in the same log entry. Each offset is capped at the partition's
+   * Commits a consumer group's offsets in one or several partitions, all in the same log entry. Each offset is capped at the partition's
    * last record: the group would otherwise skip records that are written later.
    */
   commit(request: CommitRequest): Answer<readonly Committed[]> {
@@ -105,8 +105,8 @@ export class GroupChanges {
   }
 
   /**
-   * @param before Id of the topic that had this name when the request came. Given in the second evaluation, when everything
-   * that was committed before the request is applied.
+   * @param before Id of the topic that had the requested name when the offset commit arrived. Set only when the request is
+   *   evaluated a second time, after all log entries that were committed before the request are applied.
    */
   #commit(
     request: CommitRequest,
@@ -116,7 +116,7 @@ export class GroupChanges {
     const { offsets } = request;
     const nothing = offsets.map(() => NOTHING_COMMITTED);
     const topic = replica.state.byName(request.topic);
-    // A newer topic of the same name has other records at these offsets.
+    // The topic was deleted or recreated since the request arrived: the offsets to commit refer to the old topic's records.
     if (before?.topicId !== undefined && before.topicId !== topic?.id)
       return Promise.resolve(succeed(nothing));
     const again = (): Answer<readonly Committed[]> =>
@@ -147,13 +147,13 @@ export class GroupChanges {
     return this.#move(topic, group, places, succeed(outcomes));
   }
 
-  /** The refusal for a work queue, which has no committed offset; undefined for any other group. */
+  /** Returns a refusal if the consumer group is a work queue, which has no committed offset; undefined for any other group. */
   #refusalOfQueue({ id }: Topic, group: string): Refusal | undefined {
     const queue = this.#replica.state.queues.byName(id, group);
     return queue && wrongMode(group, "a work queue");
   }
 
-  /** Writes the offsets that advance the group's committed offsets to the log, then answers the request. */
+  /** Logs those offsets that are above the consumer group's committed offsets, then answers the commit request. */
   #move<T>(
     topic: Topic,
     group: Uint8Array,
@@ -174,7 +174,7 @@ export class GroupChanges {
     return this.#write(topic, group, higher, "add", answer);
   }
 
-  /** Puts offsets of a group into one log entry. Answers when it is applied. */
+  /** Writes offsets of a consumer group into one log entry, and resolves when that entry is applied. */
   #write<T>(
     topic: Topic,
     group: Uint8Array,
@@ -208,8 +208,8 @@ export class GroupChanges {
   }
 
   /**
-   * Resets a group's offsets, forwards or backwards. A group that does not exist is created. An offset outside the readable range
-   * is clamped to that range.
+   * Resets a consumer group's offsets, forwards or backwards. A group that does not exist is created. An offset outside
+   * the partition's readable range is clamped to that range.
    */
   reset(request: ResetRequest): Answer<readonly Moved[]> {
     const gate = this.#replica.gate.refusal;
@@ -255,7 +255,7 @@ export class GroupChanges {
       : this.#write(topic, group, places, "reset", succeed(moved));
   }
 
-  /** Deletes a group from all partitions of a topic. */
+  /** Deletes a consumer group from all partitions of a topic. */
   delete(request: { readonly topic: string; readonly group: string }): Answer<undefined> {
     return this.#delete(request, false);
   }
@@ -300,7 +300,7 @@ const upgradePending = (change: "delete" | "reset"): Refusal =>
     `Cannot ${change} groups yet: some nodes of the cluster run an older version that does not support it`,
   );
 
-/** The refusal of a request that names a partition, a group or an offset that cannot exist. */
+/** Returns a refusal if an offset commit names a partition, a consumer group or an offset that cannot exist. */
 function invalidOf(topic: Topic, { group, offsets }: CommitRequest): Refusal | undefined {
   const missing = offsets.find(({ partition }) => partition >= topic.partitions);
   if (missing !== undefined) return noSuchPartition(topic, missing.partition);

@@ -1,4 +1,4 @@
-// Committed offsets of groups, including those in the leader's log that are not applied yet, and the commands that change them.
+// Tracks the committed offsets of consumer groups, including the leader's unapplied log entries, and logs changes to them.
 
 import { decodeLatin1 } from "../lib/bytes.ts";
 import { COMMAND_HEADER_BYTES } from "../model/command-codec.ts";
@@ -14,7 +14,7 @@ import type { TopicsState } from "../topics/mod.ts";
 import { Pending } from "./pending.ts";
 
 const GROUP_COMMITTED_BYTES = 16;
-/** Sentinel offsets. `NONE`: the group has committed no offset. `ABSENT`: the group does not exist in the partition. */
+/** Sentinel offsets. `NONE`: the consumer group has committed no offset. `ABSENT`: the group does not exist in the partition. */
 const NONE = -1;
 const ABSENT = -2;
 
@@ -22,16 +22,16 @@ const ABSENT = -2;
 export class GroupCommits {
   readonly #replica: Replica;
   readonly #groupsMax: number;
-  /** Offsets in unapplied log entries, by topic, partition and group. The total weight is the number of new groups. */
+  /** Offset commits in unapplied log entries, by topic, partition and consumer group. `weight` counts the groups that they create. */
   readonly #pending = new Pending<number>();
 
-  /** @param groupsMax Limit of groups in all topics together, counted per partition. */
+  /** @param groupsMax Maximum number of consumer groups in all topics together. A group counts once per partition. */
   constructor(replica: Replica, groupsMax: number) {
     this.#replica = replica;
     this.#groupsMax = groupsMax;
   }
 
-  /** Bytes of a commit, a reset or a deletion in an entry. */
+  /** Bytes that an offset commit, an offset reset or a group deletion takes in a log entry. */
   static bytesOf(group: Uint8Array): number {
     return COMMAND_HEADER_BYTES + GROUP_COMMITTED_BYTES + group.length;
   }
@@ -41,7 +41,7 @@ export class GroupCommits {
   }
 
   /**
-   * Returns a refusal if adding the group to these partitions would exceed the group limit; otherwise undefined. A topic may have
+   * Returns a refusal if adding the consumer group to the given partitions would exceed the group limit; otherwise undefined. A topic may have
    * at most as many groups as remain free under the limit, so that other topics can always add one.
    */
   refusal(topicId: number, group: Uint8Array, partitions: readonly number[]): Refusal | undefined {
@@ -59,7 +59,7 @@ export class GroupCommits {
     );
   }
 
-  /** The group's committed offset once everything in the log is applied; -1 when it has none. */
+  /** A consumer group's committed offset, counting unapplied log entries too; -1 when the group has none. */
   committed(topicId: number, partition: number, group: Uint8Array): number {
     this.#pending.trim(this.#replica.appliedIndex);
     return Math.max(
@@ -68,7 +68,7 @@ export class GroupCommits {
     );
   }
 
-  /** Whether a partition has the group once everything in the log is applied. The group may have committed no offset. */
+  /** Whether a consumer group exists in a partition, counting unapplied log entries too. The group may have committed no offset. */
   has(topicId: number, partition: number, group: Uint8Array): boolean {
     this.#pending.trim(this.#replica.appliedIndex);
     return this.#present(nameOf(topicId, partition, group), topicId, partition, group) > ABSENT;
@@ -82,7 +82,7 @@ export class GroupCommits {
     return committed >= 0 || groups.has(topicId, partition, group) ? committed : ABSENT;
   }
 
-  /** Whether an entry in flight changes the committed offset of a group. */
+  /** Whether an unapplied log entry changes the committed offset of a consumer group. */
   isUnderWay(topicId: number, partition: number, group: Uint8Array): boolean {
     this.#pending.trim(this.#replica.appliedIndex);
     return this.#pending.get(nameOf(topicId, partition, group)) !== undefined;
@@ -115,7 +115,7 @@ export class GroupCommits {
     this.#pending.set(name, next, openIndex, weight);
   }
 
-  /** Deletes a group's committed offset in one partition. */
+  /** Deletes a consumer group's committed offset in one partition. */
   delete(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
     replica.batcher.open(GroupCommits.bytesOf(group));
@@ -124,7 +124,7 @@ export class GroupCommits {
     replica.writes.wantSubmit();
   }
 
-  /** Writes a group's committed offset into the log again, so that the group does not count as idle. */
+  /** Writes a consumer group's committed offset into the log again, so that the group does not count as idle. */
   renew(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
     const offset = this.committed(topicId, partition, group);
@@ -134,7 +134,7 @@ export class GroupCommits {
     replica.writes.wantSubmit();
   }
 
-  /** This node is no longer the leader: drops commits in flight. */
+  /** This node is no longer the leader: drops its unapplied offset commits. */
   drop(): void {
     this.#pending.clear();
   }

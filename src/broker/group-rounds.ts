@@ -1,6 +1,6 @@
-// Goes through all consumer groups from time to time, a part of them at each tick. The leader deletes groups that are no longer
-// used: consumers that take a new group name for each run leave one behind every time. Every node also finds the busiest
-// groups, for which metrics are exported one by one.
+// Scans all consumer groups periodically, a batch of them at each timer tick. The leader deletes groups that are no longer
+// used: consumers that take a new group name for each run leave an unused group behind every time. Every node also finds
+// the busiest groups, which get their own metrics.
 
 import { FEATURE } from "../model/features.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../model/group-commands.ts";
@@ -8,7 +8,7 @@ import type { Replica } from "../replica/mod.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
-/** A group in one partition, with the number of commits that ranks it. */
+/** A consumer group in one partition, with the number of offset commits by which the busiest groups are ranked. */
 interface BusyGroup {
   readonly topicId: number;
   readonly partition: number;
@@ -22,22 +22,22 @@ export class GroupRounds {
   readonly #tuning: BrokerTuning;
   readonly #groupCommits: GroupCommits;
   readonly #idleHoursMax: number;
-  /** Ids of the topics whose groups the current scan has not finished. */
+  /** Ids of the topics that the current scan of consumer groups has not finished. */
   #topicIds: number[] = [];
   /** Name of the last consumer group scanned. The next tick continues after this name. */
   #after: Uint8Array | undefined;
   #lastRoundMs = Number.NEGATIVE_INFINITY;
-  /** Number of groups that expired while this node was the leader, counted per partition. */
+  /** Number of idle consumer groups that expired while this node was the leader, counted per partition. */
   expired = 0;
   /** The consumer groups with the most commits in the last complete scan, counted per partition. */
   busiest: readonly BusyGroup[] = [];
-  /** Candidates for `busiest` in the current scan: groups with more than `#rankMin` commits. */
+  /** Candidates for the busiest consumer groups in the current scan: groups with more than `#rankMin` offset commits. */
   #ranked: BusyGroup[] = [];
   #rankMin = 0;
-  /** The log clock's hour at the last tick, cached so that consume requests need not read the clock. */
+  /** The current hour by the log's clock, cached at each timer tick so that consume requests need not read the clock. */
   #hour: number;
 
-  /** @param idleMsMax Milliseconds without a commit or a read after which a group expires; 0: never. */
+  /** @param idleMsMax Milliseconds without a commit or a read after which a consumer group expires; 0: never. */
   constructor(
     replica: Replica,
     groupCommits: GroupCommits,
@@ -51,7 +51,7 @@ export class GroupRounds {
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
 
-  /** Marks a group as active because a consumer reads from it. Writes that to the log only a few times per idle timeout. */
+  /** Marks a consumer group as active because a consumer reads under its name. Logs that only a few times per idle timeout. */
   used(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
     if (this.#idleHoursMax === 0 || !replica.isLeading) return;
@@ -63,7 +63,7 @@ export class GroupRounds {
     this.#groupCommits.renew(topicId, partition, group);
   }
 
-  /** Continues the scan with the next batch of consumer groups. */
+  /** Continues the scan for idle and busy consumer groups with the next batch of groups. */
   tick(): void {
     const replica = this.#replica;
     const { groupRoundMs, groupsPerLookMax } = this.#tuning;
@@ -90,7 +90,7 @@ export class GroupRounds {
     }
   }
 
-  /** Scans `max` (group, partition) pairs of a topic, or a few more to finish the last group. Returns the number scanned. */
+  /** Scans `max` (consumer group, partition) pairs of a topic, or a few more to finish the last group. Returns the number scanned. */
   #look(topicId: number, max: number): number {
     const { state } = this.#replica;
     const hour = this.#hour;
@@ -131,7 +131,7 @@ export class GroupRounds {
       this.#topicIds.shift();
       this.#after = undefined;
     } else this.#after = name;
-    // Version 0.1.0 did not store when a group was last used: its idle time begins now.
+    // Ayder 0.1.0 did not store when a consumer group was last used, so such a group's idle time begins now.
     for (const one of unknown) state.groups.setHour(topicId, one.partition, one.name, hour);
     const groups = idle.filter(({ name, partitions }) =>
       this.#end(topicId, name, partitions),
@@ -160,7 +160,7 @@ export class GroupRounds {
     this.#rankMin = this.#ranked.at(-1)?.commits ?? 0;
   }
 
-  /** Deletes an idle group. False: a consumer has just used it again. */
+  /** Deletes an idle consumer group. Returns false if a consumer has just used the group again. */
   #end(topicId: number, group: Uint8Array, partitions: readonly number[]): boolean {
     if (partitions.some((partition) => this.#groupCommits.isUnderWay(topicId, partition, group)))
       return false;

@@ -1,5 +1,6 @@
-// Detects repeated requests by their idempotency keys: those that the log remembers, and those whose first write is in flight.
-// A repeated request waits for the outcome of the first one and gets the same answer. Refused requests are not remembered.
+// Detects repeated requests by their idempotency keys, both keys stored in the log and keys whose first write is still in
+// flight. A repeated request waits for the outcome of the original request and gets the same answer. The keys of refused
+// requests are not stored.
 
 import { Fingerprint } from "../lib/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../model/command-codec.ts";
@@ -7,26 +8,26 @@ import { type Refusal, refuse } from "../model/errors.ts";
 import type { Replica } from "../replica/mod.ts";
 import { KeyWindow } from "../topics/mod.ts";
 
-/** Bytes of a `remembered` command besides its key and detail. */
+/** Fixed bytes of the `remembered` log command, which stores an idempotency key. The key and the outcome's detail are extra. */
 const REMEMBERED_BYTES = 48;
 
 /** The first scope id of key-value namespaces. Each idempotency key belongs to a scope; a topic's scope is its id. */
 const NAMESPACE_SCOPES = 0x80_00_00_00;
 /** The scope id that the idempotency keys of all transactions share. */
 export const TRANSACTION_SCOPE = 0xff_ff_ff_ff;
-/** The scope of a namespace's idempotency keys. */
+/** The scope id under which the idempotency keys of a key-value namespace are stored. */
 export const namespaceScope = (namespaceId: number): number => NAMESPACE_SCOPES + namespaceId;
 
-/** Bytes that an idempotency key takes in an entry. */
+/** Bytes that an idempotency key takes in a log entry. */
 export const rememberedBytes = (key: Uint8Array | undefined): number =>
   key === undefined ? 0 : REMEMBERED_BYTES + key.length;
 
 /** The outcome of a request, as stored with its idempotency key. */
 export type Done = Pick<Remembered, "partition" | "count" | "firstOffset" | "detail">;
 
-/** The idempotency keys of one kind of request. */
+/** Looks up and stores the idempotency keys of one kind of request: produce, key-value write or transaction. */
 export class Idempotency {
-  /** Fingerprint of the current request: reset it, then add everything in which two requests can differ. */
+  /** Hash of the current request, to tell a retry from a reused idempotency key. Reset it, then add every field that can differ. */
   readonly fingerprint = new Fingerprint();
   readonly #replica: Replica;
   /** Idempotency keys whose first write is not applied yet. Their `timestampMs` field holds that write's log index. */
@@ -42,8 +43,8 @@ export class Idempotency {
   }
 
   /**
-   * Outcome of the oldest request with this key, from the log and from writes in flight; undefined when there was none within
-   * the time for which keys are remembered. Valid until the next call.
+   * Returns the outcome of the oldest request with this idempotency key, whether applied or in flight; undefined when
+   * there is none or its key has expired. The result is valid until the next call.
    * @param partition Considers only requests to this partition; -1: all.
    */
   find(scope: number, key: Uint8Array, partition = -1): Readonly<Remembered> | undefined {
@@ -65,21 +66,21 @@ export class Idempotency {
     return known.fingerprintLow === low && known.fingerprintHigh === high;
   }
 
-  /** Answers a retry with the outcome that `find` has just returned. @param duplicate See `ProduceSink.produced`. */
+  /** Answers a retried request with the original outcome, which `find` has just returned. @param duplicate See `ProduceSink.produced`. */
   repeat(waiter: number, known: Readonly<Remembered>, duplicate: number): void {
     const { callbacks, sink } = this.#replica;
     const { partition, firstOffset, count } = known;
     const answer = (): void =>
       sink.produced(waiter, firstOffset, count, partition, 0, -1, duplicate);
-    // A committed outcome stays valid, whichever node is the leader.
+    // If the original request is committed, answer the retry at once: its outcome stays valid, whichever node is the leader.
     if (this.#foundIndex === 0) queueMicrotask(answer);
     else callbacks.add(this.#foundIndex, answer, (refusal) => sink.refused(waiter, refusal));
   }
 
   /**
-   * Whether the idempotency key was used before. If so, this also answers the request: like the first one, or with a refusal
-   * when the two requests differ.
-   * @param note Called with further details of the first outcome, before the answer.
+   * Whether the idempotency key was used before. If so, also answers the request: with the original request's outcome, or
+   * with a refusal when the two requests differ.
+   * @param note Called with further details of the original outcome, before the answer.
    */
   isKnown(
     waiter: number,
@@ -120,7 +121,7 @@ export class Idempotency {
     this.#underWay.trim(Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
   }
 
-  /** Refuses a request because of the present state, once that state is committed and a majority has confirmed this leader. */
+  /** Sends a refusal that depends on the current state only once that state is committed and a quorum has confirmed this leader. */
   refuseLater(waiter: number, refusal: Refusal): void {
     const { sink } = this.#replica;
     this.#replica.confirm(

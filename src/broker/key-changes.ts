@@ -1,5 +1,5 @@
-// Reads the changes of a namespace's keys from the log, entry by entry, so that a client can resume at an index without missing
-// any. When the state shows that nothing has changed since that index, the log is not read.
+// Reads the changes to a key-value namespace from the log, entry by entry, so that a client can resume at a log index
+// without missing a change. When the applied state shows that nothing has changed since that index, the log is not read.
 
 import { viewOf } from "../lib/bytes.ts";
 import { ENTRY_HEADER_BYTES, type EntrySpan, newEntryHeader, readEntryHeader } from "../log/mod.ts";
@@ -8,29 +8,29 @@ import { KvReader } from "../model/kv-codec.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
-/** One change of one key. */
+/** One change to one key of the key-value store, as read from the log. */
 export interface KeyChange {
   readonly kind: "put" | "deleted" | "expired";
   readonly key: Uint8Array;
   readonly cas: number;
-  /** Expiry time of a put; 0: never expires. */
+  /** Time at which a key expires after a put, in milliseconds; 0: never expires. */
   readonly deadlineMs: number;
-  /** Value of a put. */
+  /** The key's new value, if the change is a put. */
   readonly value: Uint8Array | undefined;
-  /** Index of the log entry with this change. */
+  /** Index of the log entry that changed the key. */
   readonly index: number;
 }
 
 /** A page of key changes from the log, as `KeyChanges.read` returns it. */
 export interface KeyChangesFound {
   readonly changes: readonly KeyChange[];
-  /** Index of the log entry at which the next read continues. */
+  /** Index of the log entry at which the next read of key-value changes continues. */
   readonly nextIndex: number;
-  /** The first entry that the log still has. */
+  /** Index of the oldest entry that the Raft log still has. */
   readonly firstIndex: number;
 }
 
-/** Reads changes of keys from the log. */
+/** Reads the changes to the key-value store from the log, for clients that watch keys. */
 export class KeyChanges {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;

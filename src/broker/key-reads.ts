@@ -1,4 +1,4 @@
-// Reads keys from the applied state. A key whose TTL has passed may remain there until the log records its expiry.
+// Reads the key-value store from the applied state. A key whose TTL has passed may remain there until the log records its expiry.
 
 import type { KeyEntry } from "../kv/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -7,7 +7,7 @@ import type { Replica } from "../replica/mod.ts";
 import type { KeyValues } from "./key-values.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
-/** Reads keys of a node. */
+/** Serves reads of the key-value store on this node. */
 export class KeyReads {
   readonly #replica: Replica;
   readonly #keyValues: KeyValues;
@@ -20,9 +20,9 @@ export class KeyReads {
   }
 
   /**
-   * Returns a key with its value, valid until the caller's next `await`. Returns a promise when this node is the leader and the
-   * key has expired, but the log does not say so yet. Call again when it resolves: the log then states that the key has
-   * expired, or that it got another value before.
+   * Returns a key-value entry, valid until the caller's next `await`. Returns a promise when this node is the leader and
+   * the key has expired, but the expiry is not logged yet. Call again when the promise resolves: the log then states that
+   * the key has expired, or that it got another value before.
    */
   read(
     namespace: string,
@@ -36,7 +36,7 @@ export class KeyReads {
     return this.#settled();
   }
 
-  /** Whether a key without a value had one that expired. Known as long as the key's tombstone is kept. */
+  /** Whether a missing key of the key-value store is missing because it expired. Known only as long as the key's tombstone is kept. */
   hasExpired(namespace: string, key: Uint8Array): boolean {
     const { kv } = this.#replica;
     const known = kv.namespace(namespace);
@@ -44,10 +44,10 @@ export class KeyReads {
   }
 
   /**
-   * Passes keys with their values to `take`, in byte order, from `first` on or after it, until `take` returns false. Returns
-   * the key after which to continue, when there may be more than one turn should look at: tombstones lie between the live keys.
-   * The leader skips keys that have expired. It then returns a promise: call again for the same part when the log states that
-   * they have expired.
+   * Passes key-value entries to `take` in byte order of their keys, from `first` on or after it, until `take` returns
+   * false. One call examines a limited number of keys, tombstones included; at that limit it returns the key after which
+   * to continue. If the leader skips expired keys, it returns a promise that resolves when their expiry is logged: then
+   * repeat the call.
    */
   list(
     request: { readonly namespace: string; readonly first: Uint8Array; readonly isAfter: boolean },

@@ -1,7 +1,7 @@
-// Protects the idempotency keys of topics with few writes from topics with many. The number of keys is limited, and the oldest
-// are evicted first. That is a rule of the log, which this file does not change. But before a key is evicted, the leader looks
-// at its topic. If the topic has less than half of its fair share, the leader writes the key into the log once more, with its
-// original time, so that it is among the newest again. This does not slow down produce requests.
+// Protects the idempotency keys of topics with few writes from eviction by topics with many. The number of keys is
+// limited, and every node evicts the oldest first; this file does not change that rule. But before a key is evicted, the
+// leader checks the key's topic. If the topic has less than half of its fair share of keys, the leader logs the key again
+// with its original time, so that the key is among the newest again. This does not slow down produce requests.
 
 import { newRemembered, putRemembered } from "../model/command-codec.ts";
 import type { Replica } from "../replica/mod.ts";

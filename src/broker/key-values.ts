@@ -1,6 +1,6 @@
-// Decides writes of keys: compare-and-set, time to live, limits. The leader looks at the applied state and at entries of its
-// log that are not applied yet. An accepted write goes into the open entry with its outcome. A refused one never enters the
-// log.
+// Decides writes to the key-value store: compare-and-set, time to live, limits. The leader checks the applied state and
+// its unapplied log entries. An accepted write goes into the log entry being built, with its outcome. A refused write
+// never enters the log.
 
 import type { KeyView, Namespace } from "../kv/mod.ts";
 import { decodeLatin1 } from "../lib/bytes.ts";
@@ -18,28 +18,28 @@ import { Idempotency, namespaceScope, rememberedBytes } from "./idempotency.ts";
 import { Pending } from "./pending.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
-/** Limits of the keys that a node holds. */
+/** Size limits of a node's key-value store. */
 export interface KvLimits {
-  /** Maximum number of live keys; tombstones do not count. */
+  /** Maximum number of live keys in the key-value store; tombstones do not count. */
   readonly keysMax: number;
-  /** Maximum bytes of keys and values, with the overhead of each key. */
+  /** Maximum bytes of keys and values in the key-value store, including a fixed overhead per key. */
   readonly bytesMax: number;
   readonly namespacesMax: number;
 }
 
-/** Bytes that a key takes besides its name and its value. */
+/** Bytes that a key counts towards the size limit of the key-value store, besides its name and its value. */
 const KEY_OVERHEAD_BYTES = 48;
-/** Bytes that an empty namespace takes, with its name. */
+/** Bytes that an empty namespace, including its name, counts towards the size limit of the key-value store. */
 const EMPTY_NAMESPACE_BYTES = 512;
-/** Bytes of `namespaceCreated` before its name. */
+/** Bytes of the `namespaceCreated` log command before the namespace's name. */
 const NAMESPACE_FIXED_BYTES = 4;
 const NO_DETAIL = new Uint8Array(0);
 
-/** One change of one key. */
+/** A put or deletion of one key in the key-value store. */
 export interface KvStep {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** The new value. Undefined: the key is deleted. */
+  /** The key's new value. Undefined: the key is deleted. */
   readonly value: Uint8Array | undefined;
   /** For a put: milliseconds until the key expires; 0: never. */
   readonly ttlMs: number;
@@ -51,9 +51,9 @@ export class KeyValues {
   readonly #tuning: BrokerTuning;
   readonly #limits: KvLimits;
   readonly #keys: Idempotency;
-  /** Unapplied changes by namespace and key. The total weight is the number of new keys. */
+  /** Unapplied key-value changes, by namespace and key. `weight` counts the keys that they create. */
   readonly #pending = new Pending<KeyView>();
-  /** Ids of namespaces whose creation is in flight, by name. */
+  /** Ids of key-value namespaces whose creation is not applied yet, by name. */
   readonly #namespaces = new Pending<number>();
   /** Sums the bytes that unapplied puts will add to the key-value store. */
   readonly #bytes = new Pending<undefined>();
@@ -68,7 +68,7 @@ export class KeyValues {
     this.#keys = new Idempotency(replica);
   }
 
-  /** Accepts a put or deletion of a key, or returns the reason for refusing it. */
+  /** Accepts a put or deletion in the key-value store, or returns the reason for refusing it. */
   write(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
@@ -87,7 +87,7 @@ export class KeyValues {
     if (full !== undefined) return full;
     const { current, isExpired } = this.look(request.namespace, key);
     if (expectedCas >= 0 && expectedCas !== current) {
-      // The refusal says that the key has no value. Other nodes must say the same afterwards, so the expiry goes into the log.
+      // The refusal tells the client that the key has no value. Log the key's expiry, so that other nodes say the same afterwards.
       if (isExpired) this.expire(request.namespace, key);
       this.#keys.refuseLater(waiter, casMismatch(expectedCas, current));
       return undefined;
@@ -117,7 +117,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Changes the expiry time of a key. The value is logged again, so that the command holds the key's complete state. */
+  /** Changes the expiry time of a key-value entry. The value is logged again, so that the log command holds the key's complete state. */
   #renew(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
     const { batcher, kv, sink } = replica;
@@ -161,7 +161,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Answers that there was nothing to delete, once a majority has confirmed that this node is the leader. */
+  /** Answers that the key to delete does not exist, once a quorum has confirmed that this node is the leader. */
   #nothingThere(waiter: number): void {
     const { sink } = this.#replica;
     this.#replica.confirm(
@@ -170,7 +170,7 @@ export class KeyValues {
     );
   }
 
-  /** State of a key once everything in the log is applied. */
+  /** The state of a key in the key-value store, including the changes in unapplied log entries. */
   #view(namespace: string, key: Uint8Array): KeyView {
     const id = this.#idOf(namespace);
     if (id === undefined) return NOTHING;
@@ -182,15 +182,16 @@ export class KeyValues {
   }
 
   /**
-   * The floor of a namespace, including unapplied entries: the lowest `cas` version from which new keys continue. The floor also
-   * holds for keys that unapplied entries delete, because it takes effect before their next change.
+   * The floor of a key-value namespace: the lowest `cas` version from which new keys continue. Includes unapplied log
+   * entries. The floor also holds for keys that unapplied entries delete, because it takes effect before their next
+   * change.
    */
   floorOf(namespace: string): number {
     const applied = this.#replica.kv.namespace(namespace)?.floor ?? 0;
     return Math.max(applied, this.#floors.get(namespace) ?? 0);
   }
 
-  /** What a client sees of a key: its `cas`, or 0 when it has no value or has expired. Call `trim` before. */
+  /** Returns a key's `cas` version as a client sees it: 0 when the key has no value or has expired. Call `trim` first. */
   look(
     namespace: string,
     key: Uint8Array,
@@ -200,20 +201,21 @@ export class KeyValues {
     return { current: view.isLive && !isExpired ? view.cas : 0, isExpired };
   }
 
-  /** Whether a key has expired, although the log does not say so yet. */
+  /** Whether the TTL of a key-value entry has passed, although its expiry is not logged yet. */
   #isExpired({ isLive, deadlineMs }: KeyView): boolean {
     return isLive && deadlineMs > 0 && deadlineMs <= this.#replica.writes.entryMs;
   }
 
   /**
-   * The refusal when these puts and deletions together would exceed a limit of the store; undefined when they fit. Writes in
-   * flight count as if they were applied. Deletions in flight free their space only once they are applied.
+   * Returns a refusal when the given puts and deletions together would exceed a limit of the key-value store; otherwise
+   * undefined. Writes in flight count as if they were applied. Deletions in flight free their space only once they are
+   * applied.
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
     const { kv } = this.#replica;
     const { keysMax, bytesMax, namespacesMax } = this.#limits;
     const puts = steps.filter(({ value }) => value !== undefined);
-    // An empty namespace does not count towards the limit of namespaces. Only its name remains, which counts as bytes.
+    // An empty key-value namespace does not count towards the namespace limit. Only its name remains, and counts towards the byte limit.
     const fresh = new Set(puts.map(({ namespace }) => namespace));
     for (const name of fresh)
       if ((kv.namespace(name)?.live ?? 0) > 0 || this.#namespaces.get(name) !== undefined)
@@ -253,7 +255,7 @@ export class KeyValues {
     return Number(value !== undefined) - Number(isLive);
   }
 
-  /** Bytes by which a put or deletion grows the store; negative when it frees memory. */
+  /** Bytes by which a put or deletion grows the key-value store; negative when it frees memory. */
   #growth({ namespace, key, value }: KvStep): number {
     const { bytes } = this.#view(namespace, key);
     const before = bytes === 0 ? 0 : bytes + KEY_OVERHEAD_BYTES;
@@ -269,15 +271,15 @@ export class KeyValues {
     return this.#replica.kv.namespace(namespace)?.id ?? this.#namespaces.get(namespace);
   }
 
-  /** Upper bound of the bytes that a put or deletion takes in a log entry. */
+  /** Upper bound of the bytes that a key-value put or deletion takes in a log entry. */
   bytesOf({ namespace, key, value }: KvStep): number {
     const made = COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + Buffer.byteLength(namespace);
-    // An expired key is deleted first.
+    // Count a deletion too: if the key has expired, its deletion is logged before the put.
     const deleted = KV_DELETED_COMMAND_BYTES + key.length;
     return made + deleted + KV_PUT_COMMAND_BYTES + key.length + (value?.length ?? 0);
   }
 
-  /** The refusal for a write that takes this many bytes of an entry; undefined when it fits. */
+  /** Returns a refusal if a key-value write of `bytes` is too large for a log entry; otherwise undefined. */
   sizeRefusal(bytes: number): Refusal | undefined {
     const max_bytes = this.#tuning.keyEntryBytesMax;
     if (bytes <= max_bytes) return undefined;
@@ -315,7 +317,7 @@ export class KeyValues {
     return cas + 1;
   }
 
-  /** Returns the id of a namespace. Creates the namespace in the open entry if it does not exist. */
+  /** Returns the id of a key-value namespace. A missing namespace is created in the log entry being built. */
   #ensure(name: string): number {
     const known = this.#idOf(name);
     if (known !== undefined) return known;
@@ -329,7 +331,7 @@ export class KeyValues {
   }
 
   /**
-   * Writes the expiry of a key into the log, unless it is there already: a value that clients were told is gone must not
+   * Logs the expiry of a key-value entry, unless it is logged already: a value that clients were told is gone must not
    * return. Does nothing when this node is not the leader.
    */
   endExpired(namespace: Namespace, key: Uint8Array): void {
@@ -338,13 +340,13 @@ export class KeyValues {
     if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
   }
 
-  /** Puts the deletion of an expired key into the log. */
+  /** Logs the deletion of an expired key of the key-value store. */
   expire(namespace: string, key: Uint8Array): void {
     const { batcher } = this.#replica;
     const namespaceId = this.#idOf(namespace);
     if (namespaceId === undefined) return;
     batcher.open(KV_DELETED_COMMAND_BYTES + key.length);
-    // Read the index only now: `open` may have closed one entry and opened the next.
+    // Read the log index only now: `open` may have closed a full log entry and started the next.
     const { openIndex } = this.#replica.writes;
     const cas = this.#view(namespace, key).cas + 1;
     const copy = key.slice();
@@ -354,7 +356,7 @@ export class KeyValues {
     this.#replica.writes.wantSubmit();
   }
 
-  /** Deletes expired keys on the leader, and drops tombstones when there are too many. */
+  /** On the leader, deletes expired keys of the key-value store, and drops tombstones when there are too many. */
   tick(): void {
     const replica = this.#replica;
     const { expiredPerLookMax, expiryIntervalMs, sweptPerTickMax } = this.#tuning;
@@ -371,8 +373,9 @@ export class KeyValues {
   }
 
   /**
-   * Drops tombstones while all namespaces together have too many, starting with the namespace that has the oldest. A namespace's
-   * tombstones are replaced by one number, its floor, which is raised to their highest `cas`.
+   * Drops tombstones while the key-value store has too many, starting with the namespace that has the oldest. A
+   * namespace's tombstones are replaced by one number, their highest `cas` version. New keys continue from this number
+   * (the floor).
    */
   #forgetDeleted(): void {
     const { batcher, kv } = this.#replica;
@@ -403,14 +406,14 @@ export class KeyValues {
     print.bytes(key).bytes(value).number(expectedCas).number(ttlMs);
   }
 
-  /** Drops pending changes that are applied by now. */
+  /** Forgets the pending key-value changes whose log entries are applied by now. */
   trim(): void {
     const { appliedIndex } = this.#replica;
     for (const pending of [this.#pending, this.#namespaces, this.#bytes, this.#floors])
       pending.trim(appliedIndex);
   }
 
-  /** This node is no longer the leader: drops writes in flight. */
+  /** This node is no longer the leader: drops its unapplied key-value writes. */
   drop(): void {
     this.#keys.drop();
     for (const pending of [this.#pending, this.#namespaces, this.#bytes, this.#floors])
@@ -420,10 +423,10 @@ export class KeyValues {
 
 const NOTHING: KeyView = { cas: 0, isLive: false, deadlineMs: 0, bytes: 0 };
 
-/** The map key of an unapplied change: the namespace id, then one character for each byte of the key. */
+/** The map key of an unapplied key-value change: the namespace id, then one character for each byte of the key. */
 const pendingName = (namespaceId: number, key: Uint8Array): string =>
   `${namespaceId} ${decodeLatin1(key)}`;
 
-/** The refusal when a key does not have the expected `cas`. */
+/** The refusal of a compare-and-set write when the key does not have the expected `cas` version. */
 export const casMismatch = (expected: number, current: number): Refusal =>
   refuse("cas_mismatch", `The key has cas ${current}, not ${expected}`, { expected, current });

@@ -2,19 +2,19 @@
 
 import type { Replica } from "../replica/mod.ts";
 
-/** What this node knows about one member. */
+/** What this node knows about the health of one cluster member. */
 export interface MemberHealth {
   readonly isConnected: boolean;
-  /** Whether the member has caught up with the log. A node knows this of itself, and the leader knows it of all members. */
+  /** Whether the cluster member has caught up with the log. A node knows this of itself, and the leader knows it of all members. */
   readonly isReady: boolean | undefined;
-  /** Number of log entries that the member lacks; undefined unless this node is the leader. */
+  /** Number of log entries that the cluster member lacks; undefined unless this node is the leader. */
   readonly lagEntries: number | undefined;
-  /** Milliseconds since the member's last message; `Infinity` when there was none. */
+  /** Milliseconds since this node last received a message from the cluster member; `Infinity` when it received none. */
   readonly lastContactMs: number;
   readonly version: string | undefined;
 }
 
-/** Returns what this node knows about a member. */
+/** Returns what this node knows about the health of a cluster member. */
 export function healthOf(replica: Replica, nodeId: string): MemberHealth {
   const { raft, self, transport } = replica.consensus;
   const progress = raft.progress.get(nodeId);

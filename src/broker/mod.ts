@@ -1,6 +1,6 @@
-// What the leader decides: whether a request may change topics, records, keys, groups or transactions, and what the log then
-// says about it. Answers reads from applied state. A refusal is based on committed data. Asks the replica for everything that
-// concerns the log, consensus and time.
+// The broker decides on the leader whether a request may change topics, records, keys, consumer groups or transactions,
+// and which commands to log for it. It answers reads from applied state. Every refusal is based on committed data. The
+// `replica` module handles everything that concerns the log, consensus and time.
 
 export type { KeyEntry } from "../kv/mod.ts";
 export type { HeldFiles, PassedRecords } from "../log/mod.ts";

@@ -4,12 +4,12 @@
 /** A map of the values that the leader's unapplied log entries will set. */
 export class Pending<Value> {
   readonly #values = new Map<string, { readonly value: Value; readonly index: number }>();
-  /** The pending changes in log order. Those before `#head` are already applied. */
+  /** The leader's pending changes in log order. Those before `#head` are already applied. */
   #order: { readonly key: string; readonly index: number; readonly weight: number }[] = [];
   #head = 0;
   #weight = 0;
 
-  /** Number of keys that entries in flight change. */
+  /** Number of map keys that unapplied log entries change. */
   get size(): number {
     return this.#values.size;
   }
@@ -23,14 +23,14 @@ export class Pending<Value> {
     return this.#values.get(key)?.value;
   }
 
-  /** Sets the value that a key gets from the entry `index`, which must be the newest one. */
+  /** Records the value that the unapplied log entry at `index` sets for a key. That entry must be the newest in the log. */
   set(key: string, value: Value, index: number, weight = 0): void {
     this.#values.set(key, { value, index });
     this.#order.push({ key, index, weight });
     this.#weight += weight;
   }
 
-  /** Drops the changes of entries up to `appliedIndex`: the applied state includes them. */
+  /** Drops the pending changes of log entries up to `appliedIndex`: the applied state includes them. */
   trim(appliedIndex: number): void {
     for (let next = this.#order[this.#head]; next !== undefined && next.index <= appliedIndex; ) {
       if (this.#values.get(next.key)?.index === next.index) this.#values.delete(next.key);
@@ -43,7 +43,7 @@ export class Pending<Value> {
     this.#head = 0;
   }
 
-  /** This node is no longer the leader: drops all changes. */
+  /** This node is no longer the leader: drops all unapplied changes. */
   clear(): void {
     this.#values.clear();
     this.#order = [];

@@ -6,12 +6,12 @@ import type { Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import { healthOf } from "./member-health.ts";
 
-/** How far one group is behind in one partition. */
+/** The lag of one consumer group in one partition. */
 interface GroupLag {
   readonly topic: string;
   readonly group: string;
   readonly partition: number;
-  /** Number of records that the group has not committed yet. */
+  /** Number of records in the partition that the consumer group has not committed yet. */
   readonly lag: number;
 }
 
@@ -31,7 +31,7 @@ export class NodeProbe {
     this.#syncMicros = syncMicros;
   }
 
-  /** Topics with their ids. The HTTP server counts the traffic of each. */
+  /** Lists all topics with their ids, for the per-topic traffic counters of the HTTP server. */
   *topics(): Iterable<{ readonly id: number; readonly name: string }> {
     yield* this.#broker.replica.state.topics();
   }
@@ -53,7 +53,7 @@ export class NodeProbe {
         yield* this.#lagOf(topic, group, partition, committedOffset);
   }
 
-  /** Yields nothing when the lag is unknown: only the leader has the records of a rocket topic. */
+  /** Yields a consumer group's lag, or nothing when it is unknown: only the leader has the records of a rocket (in-memory) topic. */
   *#lagOf(
     topic: Topic,
     group: string,
@@ -72,7 +72,7 @@ export class NodeProbe {
     yield { topic: topic.name, group, partition, lag };
   }
 
-  /** Statistics of all work queues. Only the leader has them. */
+  /** Statistics of all work queues. Only the leader has these statistics. */
   queues() {
     return this.#broker.queues.statuses();
   }
@@ -82,7 +82,7 @@ export class NodeProbe {
     return this.#broker.replica.turns.takeWorst();
   }
 
-  /** Memory usage in bytes, by component. */
+  /** The node's memory usage in bytes, by component. */
   memory() {
     const { kv, state, log } = this.#broker.replica;
     return {
@@ -102,7 +102,7 @@ export class NodeProbe {
     return {
       groups: groups.size,
       memoryBytes: groups.memoryBytes,
-      /** Number of groups that this node has deleted because they were not used. */
+      /** Number of consumer groups that this node has deleted because they were idle. */
       expired: this.#broker.groupRounds.expired,
     };
   }
@@ -128,7 +128,7 @@ export class NodeProbe {
     return {
       ...counts,
       disk: this.#diskKind,
-      /** Number of files in which damage was found, and that are not repaired yet. */
+      /** Number of log files in which damage was found, and that are not repaired yet. */
       damagedSegments: healing.repairs.size,
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */
@@ -147,13 +147,13 @@ export class NodeProbe {
     };
   }
 
-  /** Counters of backups. */
+  /** Counters of this node's backups, for metrics. */
   backups() {
     const { running, finished, failed, bytes } = this.#broker.backups;
     return { running, finished, failed, bytes };
   }
 
-  /** Memory of rocket topics, and the records that were evicted for lack of it. */
+  /** Memory usage of rocket (in-memory) topics, and the number of records that were evicted for lack of memory. */
   rocket() {
     return this.#broker.rocket.counts;
   }
@@ -177,7 +177,7 @@ export class NodeProbe {
     };
   }
 
-  /** The cluster, as this node sees it. */
+  /** Statistics of the cluster and its members, as this node sees them. */
   cluster() {
     const { replica } = this.#broker;
     const { raft, membership, transport } = replica.consensus;
@@ -204,7 +204,7 @@ export class NodeProbe {
       commitIndex: raft.commitIndex,
       appliedIndex: replica.appliedIndex,
       lastIndex: raft.lastIndex,
-      /** Number of entries that were damaged here and fetched from another node. */
+      /** Number of log entries that were damaged on this node and fetched again from a peer. */
       damagedEntriesRepaired: replica.healing.repairedEntries,
       /** Number of sealed segments that wait to be repaired. */
       damagedSegments: replica.healing.repairs.size,

@@ -1,5 +1,5 @@
-// Decides produce requests: topic, partition, duplicate, expected offset, free space. An accepted request is encoded into the
-// open entry with its offsets. A refused one never enters the log.
+// Validates produce requests on the leader: topic, partition, idempotency key, expected offset and free space. An accepted
+// request is encoded with its offsets into the log entry being built. A refused request never enters the log.
 
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { ProduceRequest } from "../model/produce.ts";
@@ -10,7 +10,7 @@ import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 
-/** Accepts produce requests. */
+/** Validates produce requests on the leader, and adds their records to the log. */
 export class Producer {
   readonly #replica: Replica;
   readonly #keys: Idempotency;
@@ -37,7 +37,7 @@ export class Producer {
         request.partition >= 0 ? request.partition : this.#spread(topic, request.key);
       return this.#rocket.produce(waiter, topic, partition, request);
     }
-    // Check for a duplicate before any check that may refuse: a retry gets the original answer, even on a full disk.
+    // Check the idempotency key before any check that may refuse the request: a retry gets the original answer, even on a full disk.
     const key = request.idempotencyKey;
     if (key !== undefined) {
       this.#print(request, request.partition);
@@ -81,7 +81,7 @@ export class Producer {
     return undefined;
   }
 
-  /** Chooses a partition for a record or batch: by its key, or the next one in turn when it has no key. */
+  /** Chooses a partition for a record or batch: by its key, or round-robin when it has no key. */
   #spread(topic: Topic, key: Uint8Array | undefined): number {
     if (key !== undefined) return choosePartition(key, topic.partitions);
     const partition = topic.rotation;
@@ -90,7 +90,7 @@ export class Producer {
   }
 
   /**
-   * Answers a request whose idempotency key was used before, and returns true. A request that names a partition is a
+   * Answers a produce request whose idempotency key was used before, and returns true. A request that names a partition is a
    * duplicate only of a request to the same partition. A request that names no partition is a duplicate of a request to any
    * partition. The reply says whether both bodies were the same; a different body is no error, since a client may put a new
    * timestamp into a retry.
@@ -100,7 +100,7 @@ export class Producer {
     if (known === undefined) return false;
     let isSame = this.#keys.isSame(known);
     if (!isSame) {
-      // The original request may have named this partition or left the choice to the broker: try the other fingerprint.
+      // The original request may have named this partition or left the choice to the broker: compare its fingerprint with both variants.
       this.#print(request, request.partition >= 0 ? -1 : known.partition);
       isSame = this.#keys.isSame(known);
     }
@@ -108,7 +108,7 @@ export class Producer {
     return true;
   }
 
-  /** Computes the fingerprint of a request from everything in which two requests can differ. */
+  /** Hashes all fields of a produce request into a fingerprint, which tells a retry from another request with the same idempotency key. */
   #print(request: ProduceRequest, partition: number): void {
     const print = this.#keys.fingerprint.reset().number(request.count).number(partition);
     print.bytes(request.key).bytes(request.headers);

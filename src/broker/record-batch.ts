@@ -1,8 +1,8 @@
-// The records that a read returns.
+// The type of the records that a read of a partition returns.
 
 import type { RecordSlice } from "../model/record.ts";
 
-/** Result of `read`. The bytes are valid until the caller's next `await`: encode them at once. */
+/** The records that `Broker.read` returns. The bytes are valid only until the caller's next `await`: encode them at once. */
 export interface RecordBatch {
   readonly slices: readonly RecordSlice[];
   /** The partition's readable offset range at the time of the read. */

@@ -1,6 +1,6 @@
-// Applies retention rules, on the leader. Once a second it looks for partitions whose oldest records exceed their limits, and
-// proposes higher start offsets. A pass is cut into short steps, so that it never blocks the thread, however many partitions
-// there are. `apply` never compares record times with a clock.
+// Enforces retention rules on the leader. Once a second, a retention pass finds partitions whose oldest records exceed
+// their limits, and proposes higher start offsets. A pass runs in short steps, so that it never blocks the thread, however
+// many partitions there are. Applying a log entry never compares record times with a clock.
 
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { ControlCommand } from "../model/command-codec.ts";
@@ -12,9 +12,7 @@ import type { BrokerTuning } from "./tuning.ts";
 
 type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 
-/**
- * Caches each partition's oldest record batch (offset and time), so that retention can skip most without reading the log.
- */
+/** Caches each partition's oldest record batch (offset and time), so that retention can skip most partitions without a log read. */
 interface Oldest {
   /** First offset of each partition's oldest record batch. The cached values are valid while this equals the start offset. */
   readonly offset: Float64Array;
@@ -52,10 +50,10 @@ export class RetentionPass {
   readonly #rocket: RocketTopics;
   #oldest = new Map<number, Oldest>();
   #pass: Pass | undefined;
-  /** Requested retention passes that are queued behind the running one. Each function starts its pass. */
+  /** Requested retention passes that are queued behind the running pass. Each function starts its pass. */
   readonly #asked: (() => void)[] = [];
   #nextMs = 0;
-  /** The longest time by which a record had exceeded its `ttl_ms` in the last complete retention pass. */
+  /** The longest time by which a record had outlived its retention time (`ttl_ms`) in the last complete retention pass. */
   #overdueMs = 0;
   #newestFile = 0;
 
@@ -139,7 +137,7 @@ export class RetentionPass {
     else this.#end(pass);
   }
 
-  /** The longest time that records stayed readable past their `ttl_ms`, including the time that an unfinished pass has taken. */
+  /** The longest time that records stayed readable past their `ttl_ms`, including the duration of an unfinished retention pass. */
   get overdueMs(): number {
     const pass = this.#pass;
     const runsMs = pass === undefined ? 0 : this.#replica.clock.monotonicMs() - pass.startedMs;
@@ -161,7 +159,7 @@ export class RetentionPass {
     for (let looked = 0; looked < partitionsPerStepMax; ) {
       const topic = pass.topics[pass.topicAt];
       if (topic === undefined) return;
-      // Most topics have one rule for all partitions.
+      // Most topics have one retention rule for all partitions, so look it up only once.
       const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
       const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
       while (!hasNone && pass.partitionAt < topic.partitions && looked < partitionsPerStepMax) {
@@ -184,7 +182,7 @@ export class RetentionPass {
     }
   }
 
-  /** Whether a partition may have records that exceed its limits, as far as that is known without reading the log. */
+  /** Whether a partition may have records that exceed its retention limits, as far as that is known without reading the log. */
   #mayHaveWork(
     topic: Topic,
     partition: number,
@@ -202,7 +200,7 @@ export class RetentionPass {
     return isOld || (isOver && oldest.endOffset[partition] !== nextOffset);
   }
 
-  /** How long past its `ttl_ms` the oldest record of a partition is, as far as its age is known. */
+  /** Milliseconds by which a partition's oldest record has outlived its retention time (`ttl_ms`), as far as its age is known. */
   #overdue(topic: Topic, partition: number, ttlMs: number, nowMs: number): number {
     const oldest = this.#oldest.get(topic.id);
     const isKnown = oldest?.offset[partition] === topic.startOffset[partition];
@@ -269,7 +267,7 @@ export class RetentionPass {
   }
 }
 
-/** Creates the search for a partition's new start offset, beginning at the current start offset. */
+/** Creates the retention search for a partition's new start offset. The search begins at the current start offset. */
 const searchOf = (
   topic: Topic,
   partition: number,

@@ -1,4 +1,4 @@
-// Shared by requests that change topics and groups: the overload refusal, and the wait for up-to-date state.
+// Helpers for requests that change topics and consumer groups: the overload refusal, and the wait for up-to-date state.
 
 import { fail, type Result } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -8,9 +8,9 @@ import type { Replica } from "../replica/mod.ts";
 export const TOO_MANY = refuse("overloaded", "Too many requests are waiting");
 
 /**
- * Evaluates a request once everything that this node has accepted is applied and a majority has confirmed that it is still the
- * leader. A follower with a faster disk may already have shown a client what is not applied here yet, and a refusal must not
- * contradict that.
+ * Evaluates a request once all writes that this node has accepted are applied and a quorum has confirmed that it is still
+ * the leader. A follower with a faster disk may already have shown a client changes that this node has not applied yet,
+ * and a refusal must not contradict them.
  */
 export function settled<T>(
   replica: Replica,

@@ -1,11 +1,12 @@
-// One hash of all state that is derived from the log, as sixteen hexadecimal digits: it serves to compare nodes. The hash is
-// that of a single moment, although the state changes between the steps of its computation. A million keys take a second.
+// Hashes all state that is derived from the log into sixteen hexadecimal digits, so that nodes can be compared. The hash
+// describes a single moment, although the state changes between the steps of the computation. Hashing a million keys takes
+// a second.
 
 import { KvHash, type KvState } from "../kv/mod.ts";
 import { PrintSum } from "../lib/checksum.ts";
 import { TopicsHash, type TopicsState } from "../topics/mod.ts";
 
-/** Computes the hash of the state as it is at construction. */
+/** Computes, step by step, the hash of the state that a node had applied when this object was created. */
 export class StateHash {
   readonly #sum = new PrintSum();
   readonly #broker: TopicsHash;
@@ -13,7 +14,8 @@ export class StateHash {
   readonly #stepItems: number;
 
   /**
-   * Starts the computation. It must run to its end, or be stopped by `end`: until then, each change of a key is kept in memory.
+   * Starts computing the state hash. The computation must run to its end, or be stopped by `end`: until then, each change
+   * of a key is kept in memory.
    * @param stepItems Approximate number of keys, groups and partitions that one step covers.
    */
   constructor(state: TopicsState, kv: KvState, stepItems: number) {
@@ -22,7 +24,7 @@ export class StateHash {
     this.#kv = new KvHash(kv, this.#sum);
   }
 
-  /** Hashes the next part of the state. Returns the hash after the last part. */
+  /** Hashes the next part of the node's applied state. Returns the state hash after the last part. */
   step(): string | undefined {
     const left = this.#broker.step(this.#stepItems);
     if (left === 0 || this.#kv.step(left) === 0) return undefined;
@@ -38,8 +40,8 @@ export class StateHash {
 }
 
 /**
- * Computes the hash in one step. All nodes that have applied the same entries have the same hash. Other states have a different
- * one, except with a chance of 2^-64.
+ * Computes the hash of a node's applied state in one step. All nodes that have applied the same log entries have the same
+ * hash. Different states have different hashes, except with a chance of 2^-64.
  */
 export function hashState(state: TopicsState, kv: KvState): string {
   const hash = new StateHash(state, kv, Number.MAX_SAFE_INTEGER);

@@ -1,4 +1,4 @@
-// Searches the records of a topic by time, in memory for rocket topics and in the log for all others.
+// Searches the records of a topic by time: in memory for rocket (in-memory) topics, and in the log for all other topics.
 
 import { partitionKey, TimeSearch } from "../log/mod.ts";
 import type { Replica } from "../replica/mod.ts";
@@ -8,9 +8,9 @@ import type { BrokerTuning } from "./tuning.ts";
 /** A search for the first records at or after a time. The caller calls `step` until `isDone`. */
 interface RecordSearch {
   readonly isDone: boolean;
-  /** The offset found in each partition; the partition's end offset if all its records are older than the time. */
+  /** The offset found in each partition; the partition's end offset if all its records are older than the time searched for. */
   readonly offsets: readonly number[];
-  /** Reads a part of the log. Returns a promise if it has to read from the disk. */
+  /** Continues the search by time with the next part of the log. Returns a promise if it has to read from the disk. */
   readonly step: () => undefined | Promise<void>;
 }
 

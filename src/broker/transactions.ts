@@ -1,5 +1,5 @@
-// Decides transactions. Checks everything that a transaction expects and changes, against the applied state and entries of the
-// log that are not applied yet. Then puts all of its changes into one entry, or none. An entry is durable, committed and
+// Decides transactions on the leader. Checks a transaction's preconditions and changes against the applied state and the
+// unapplied log entries. Then writes all of its changes into one log entry, or none. An entry is synced, committed and
 // applied as a whole.
 
 import { decodeText, encodeText } from "../lib/bytes.ts";
@@ -43,7 +43,7 @@ interface Placed {
 /** The sections of a transaction request. An error names the section that failed. */
 type PartName = "expect" | "produce" | "commit" | "kv" | "settle";
 
-/** Dependencies of transactions. */
+/** The broker components that transactions depend on. */
 interface TransactionParts {
   readonly replica: Replica;
   readonly keyValues: KeyValues;
@@ -63,7 +63,7 @@ export class Transactions {
 
   /**
    * Accepts a transaction, or returns the reason for refusing it.
-   * @param note Called with the outcome, before the sink is called.
+   * @param note Called with the outcome, before the `ProduceSink` callback is called.
    */
   transact(
     waiter: number,
@@ -114,7 +114,7 @@ export class Transactions {
     return undefined;
   }
 
-  /** Writes a transaction, after all checks have passed. */
+  /** Adds all changes of a transaction to one log entry, after all checks have passed. */
   #write(
     waiter: number,
     transaction: Transaction,
@@ -168,7 +168,7 @@ export class Transactions {
       const { namespace, key, cas } = expectation;
       const { current, isExpired } = keyValues.look(namespace, key);
       if (cas === current) return undefined;
-      // The refusal says that the key has no value. Other nodes must say the same afterwards, so the expiry goes into the log.
+      // The refusal tells the client that the key has no value. Log the key's expiry, so that other nodes say the same afterwards.
       if (isExpired) keyValues.expire(namespace, key);
       return casMismatch(cas, current);
     }
@@ -185,14 +185,14 @@ export class Transactions {
     );
   }
 
-  /** Returns a topic, or a refusal when it or the partition cannot be used. */
+  /** Returns a topic that a transaction names, or a refusal when the topic or the partition cannot be used. */
   #topic(name: string, partition: number): Result<Topic, Refusal> {
     const topic = this.#parts.replica.state.byName(name);
     if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
     return partition < topic.partitions ? succeed(topic) : fail(noSuchPartition(topic, partition));
   }
 
-  /** Assigns a partition and an offset to each record. */
+  /** Assigns a partition and an offset to each record of a transaction. */
   #place(
     records: readonly TransactionRecord[],
   ): Result<readonly Placed[], { readonly refusal: Refusal; readonly at: number }> {
@@ -217,8 +217,8 @@ export class Transactions {
   }
 
   /**
-   * The refusal when a group cannot commit this offset; undefined when it can. A lower offset than the committed one is
-   * refused: two consumers would otherwise process the same records.
+   * Returns a refusal if a transaction cannot commit this offset for a consumer group; otherwise undefined. An offset
+   * below the committed offset is refused: two consumers would otherwise process the same records.
    */
   #commitRefusal({
     topic: name,
@@ -266,8 +266,8 @@ export class Transactions {
   }
 
   /**
-   * Refuses a transaction because of the present state, and names the part that failed. An unknown topic is refused at once:
-   * the caller checks again whether it exists.
+   * Refuses a transaction because of the current state, and names the operation that failed. An unknown topic is refused
+   * at once: the caller checks again whether the topic exists.
    */
   #refuse(waiter: number, refusal: Refusal, part: PartName, at: number): Refusal | undefined {
     const named = { ...refusal, fields: { failed: { [part]: at }, ...refusal.fields } };
@@ -311,7 +311,7 @@ export class Transactions {
   }
 }
 
-/** Chooses a partition by the record's key, or the next one in turn when there is no key. */
+/** Chooses a partition by the record's key, or round-robin when the record has no key. */
 function spread(topic: Topic, key: Uint8Array | undefined): number {
   if (key !== undefined) return choosePartition(key, topic.partitions);
   const partition = topic.rotation;

@@ -1,27 +1,27 @@
-// All thresholds of this module: the sizes and times at which its behaviour changes. Production uses `BROKER_TUNING`. The
+// All thresholds of the broker: the sizes and times at which its behaviour changes. Production uses `BROKER_TUNING`. The
 // simulators choose small random values, so that what normally needs high load also happens with a few requests.
 
-/** Thresholds of the leader's decisions. */
+/** The broker's tunable thresholds: batch sizes, intervals and limits. */
 export interface BrokerTuning {
   // -- thresholds of the key-value store
-  /** Milliseconds between two searches for expired keys, and keys that one search deletes at most. */
+  /** Milliseconds between two scans for expired keys of the key-value store, and the most keys that one scan deletes. */
   readonly expiryIntervalMs: number;
   readonly expiredPerLookMax: number;
-  /** Number of tombstones that are always kept. Above it, at most one is kept per `tombstonesShare` live keys. */
+  /** Number of key-value tombstones that are always kept. Beyond that, at most one tombstone is kept per `tombstonesShare` live keys. */
   readonly tombstonesMin: number;
   readonly tombstonesShare: number;
-  /** Tombstones may take `RF_KV_BYTES` divided by this. */
+  /** Tombstones may take 1 / `tombstoneBytesShare` of the key-value store's memory limit (`RF_KV_BYTES`). */
   readonly tombstoneBytesShare: number;
-  /** Maximum number of namespaces whose tombstones are dropped in one expiry scan. */
+  /** Maximum number of key-value namespaces whose tombstones are dropped in one expiry scan. */
   readonly floorsPerLookMax: number;
   /** Maximum number of tombstones that one background tick checks, to free the memory of expired ones. */
   readonly sweptPerTickMax: number;
-  /** Maximum number of keys that one step of a listing looks at, tombstones included. */
+  /** Maximum number of keys that one step of a key-value listing examines, tombstones included. */
   readonly listedPerStepMax: number;
-  /** Maximum bytes that one change of a key may put into an entry. */
+  /** Maximum bytes that one key-value put or deletion may take in a log entry. */
   readonly keyEntryBytesMax: number;
 
-  /** Bytes of log entries that one read of key changes covers, approximately. */
+  /** Approximate bytes of log entries that one read of key-value changes covers. */
   readonly keyChangesBytes: number;
 
   // -- thresholds for protecting idempotency keys from eviction
@@ -36,7 +36,7 @@ export interface BrokerTuning {
   /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
   readonly groupsPerLookMax: number;
-  /** Groups for which metrics are exported by name, counted per partition: those with the most commits. */
+  /** Number of consumer groups that get their own metrics, counted per partition. The groups with the most commits are chosen. */
   readonly busiestGroupsMax: number;
 
   // -- thresholds of retention passes
@@ -63,7 +63,7 @@ export interface BrokerTuning {
   readonly queueMessagesMax: number;
   /** Approximate limit of the messages that a work queue examines for one lease request. At least 1. */
   readonly queueLooksMax: number;
-  /** Maximum number of records that a queue reads ahead from one partition, and their bytes. At least 1. */
+  /** Maximum number of records that a work queue reads ahead from one partition, and their maximum bytes. At least 1. */
   readonly queueReadAheadMax: number;
   readonly queueReadAheadBytes: number;
   /** Maximum number of due messages (retries, expired leases, ended delays) that the status of a work queue counts. */
@@ -73,9 +73,9 @@ export interface BrokerTuning {
 
   // -- limits of backups
   readonly backupsMax: number;
-  /** Bytes of memory that one backup reads into. */
+  /** Size in bytes of the buffer that one backup reads files into. */
   readonly backupPieceBytes: number;
-  /** Keys, groups and partitions that one step of a hash of the state covers, which takes half a millisecond. */
+  /** Number of keys, consumer groups and partitions that one step of the state hash covers. A step takes half a millisecond. */
   readonly hashStepItems: number;
 }
 
@@ -105,7 +105,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   retentionStepBytes: 512 << 10,
   floorsPerEntryMax: 1000,
 
-  // At 300,000 records a second one block is reserved every 0.2 s.
+  // At 300,000 records a second, the leader reserves one block of offsets every 0.2 s.
   rocketBlockOffsets: 65_536,
   rocketWaitingMax: 10_000,
   rocketPageBytesMin: 4 << 10,

@@ -9,9 +9,7 @@ import { type BackupMark, FileError, identify, type StoredBackup } from "../log/
 /** The name that error messages use for the backup given on the command line. */
 const THE_BACKUP = "the backup";
 
-/**
- * The directory with a backup and the earlier backups on which it is based. Its files stay open until it is disposed of.
- */
+/** The directory with a backup file and the earlier backups on which it is based. Opened files stay open until this object is disposed. */
 export class BackupShelf implements Disposable {
   readonly #directory: string;
   readonly #descriptors: number[] = [];
@@ -20,14 +18,14 @@ export class BackupShelf implements Disposable {
     this.#directory = resolve(directory);
   }
 
-  /** Opens a backup by its path, which may be outside the directory. */
+  /** Opens a backup file by its path, which may be outside the backup directory. */
   open(path: string, name = THE_BACKUP): StoredBackup {
     const descriptor = attempt(`read ${path}`, () => openSync(path, "r"));
     this.#descriptors.push(descriptor);
     return storedIn(path, descriptor, name);
   }
 
-  /** Finds an earlier backup on which a later one is based. Throws `FileError` when it is not in the directory. */
+  /** Finds an earlier backup on which an incremental backup is based. Throws `FileError` when it is not in the backup directory. */
   readonly find = (mark: BackupMark): StoredBackup => {
     const path = this.pathOf(mark);
     if (path !== undefined) return this.open(path, path);
@@ -38,7 +36,7 @@ export class BackupShelf implements Disposable {
     );
   };
 
-  /** The path of a backup in this directory; undefined when the directory does not have it. */
+  /** The path of the backup with a given creation time and checksum; undefined when the backup directory does not have it. */
   pathOf(mark: BackupMark): string | undefined {
     return attempt(`list ${this.#directory}`, () => readdirSync(this.#directory))
       .map((name) => join(this.#directory, name))
@@ -60,7 +58,7 @@ export const storedIn = (path: string, descriptor: number, name = THE_BACKUP): S
 
 /** Whether a file is the backup with this creation time and checksum. False for an unreadable file. */
 function isBackup(path: string, { createdMs, checksum, bytes }: BackupMark): boolean {
-  // A backup file is larger than its content, so skip smaller files. Skip pipes too: opening one would block.
+  // A backup file is larger than its recorded content size, so smaller files cannot match. Skip pipes too: opening one would block.
   const facts = statSync(path, { throwIfNoEntry: false });
   if (facts?.isFile() !== true || facts.size <= bytes) return false;
   try {

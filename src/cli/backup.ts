@@ -28,13 +28,13 @@ import { ask, type Question, readAuthorities, unavailable } from "./node-client.
 import { addressOf, type Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
-/** Only the owner can read the backup, which contains the data of all clients. */
+/** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
 const FILE_MODE = 0o600;
 const ACT = "take a backup";
 /** Milliseconds between two progress updates on a terminal. */
 const PROGRESS_MS = 200;
 
-/** Takes one backup. Returns the exit status; throws when there is no usable backup. */
+/** Runs `ayder backup`. Returns the exit status; throws when no usable backup was written. */
 export async function backup(given: Given<"backup">, voice: Voice): Promise<number> {
   const [from = "", file = ""] = given.words;
   const source = sourceOf(from);
@@ -47,10 +47,10 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
   const ca = readAuthorities(given.values.ca);
   const held = since === undefined ? undefined : heldIn(since, file);
   const partial = `${file}.partial`;
-  // Open the file before the request, so that the node does no work for a backup that cannot be written.
+  // Open the backup file before sending the request, so that the node does no work for a backup that cannot be written.
   const descriptor = attempt(`write ${partial}`, () => {
-    // An existing file may be a link to another user's file, or may be readable by others: delete it instead of writing to
-    // it.
+    // An existing temporary backup file may be a link to another user's file, or may be readable by others: delete the
+    // file instead of writing to it.
     rmSync(partial, { force: true });
     return openSync(partial, "wx+", FILE_MODE);
   });
@@ -69,7 +69,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
       if (skipsDamage) url.searchParams.set("skip_damaged", "1");
       await download(url, question, voice, write);
     }
-    // The transfer was complete, but the source may have read damaged data from its disk: verify the backup.
+    // The download was complete, but the source node may have read damaged data from its disk: verify the backup.
     const found = verified(storedIn(partial, descriptor), undefined, voice);
     const isReplaced = existsSync(file);
     attempt(`write ${file}`, () => {
@@ -101,7 +101,7 @@ export function verify(given: Given<"verify">, voice: Voice): number {
   }
 }
 
-/** Returns the address of a node or the path of a data directory. Throws when the argument is neither. */
+/** Parses the source of a backup into the URL of a node or the path of a data directory. Throws when the argument is neither. */
 function sourceOf(from: string): URL | string {
   const url = URL.parse(addressOf(from));
   if (/^https?:$/.test(url?.protocol ?? "")) return url as URL;
@@ -112,10 +112,7 @@ function sourceOf(from: string): URL | string {
   );
 }
 
-/**
- * Reads a data directory as the bytes of a backup. It holds the lock of the directory meanwhile, so that no node can start
- * on it.
- */
+/** Yields the bytes of a backup of a stopped node's data directory. Holds the directory's lock meanwhile, so that no node can start on it. */
 function* readStopped(directory: string, options: BackupOptions): Generator<Uint8Array> {
   const files = new NodeFiles(directory);
   if (!isOfNode(files))
@@ -174,7 +171,7 @@ async function download(
   parser.end();
 }
 
-/** The body of a reply. A connection that breaks is reported as an unavailable node. */
+/** Yields the body of an HTTP reply in chunks. A broken connection is reported as an unavailable node. */
 async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> {
   try {
     yield* reply.body ?? [];

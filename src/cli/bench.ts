@@ -1,5 +1,5 @@
-// `ayder bench`: runs a load against a running node and prints throughput and latency. The load writes to a topic of its
-// own, which keeps little data and is not deleted afterwards.
+// `ayder bench`: runs a benchmark against a running node and prints throughput and latency. The benchmark writes to a
+// topic of its own, which keeps little data and is not deleted afterwards.
 
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import {
@@ -68,7 +68,7 @@ async function createTopic(url: string, { token, ca }: Settings): Promise<void> 
   });
 }
 
-/** Runs a load. Reports a connection error as an unavailable node. */
+/** Runs the load generator. Reports a connection error as an unavailable node. */
 const drive = (options: LoadOptions): Promise<LoadResult> =>
   runLoad(options).catch((error: unknown) => {
     throw unavailable(new URL(options.url), "run the load", error);
@@ -81,7 +81,7 @@ function optionsOf(url: string, values: Settings, from: number): LoadOptions {
     work: workOf(values, from),
     connections,
     durationMs: seconds * 1000,
-    // A tail starts only once, so records that it sends during a warm-up would be missing from the result.
+    // No warm-up in `tail` mode: the streaming read starts only once, so records sent during a warm-up would be missing from the result.
     warmupMs: mode === "tail" ? 0 : warmup * 1000,
     protocol: "http1",
     ...(ca !== undefined && { ca }),
@@ -96,11 +96,11 @@ function workOf({ mode, token, bytes, batch }: Settings, from: number): Work {
   return mode === "tail" ? tailWork(target, "raw", from) : produceWork(target, bytes);
 }
 
-/** Records for a read benchmark: far fewer than the topic retains, so that retention deletes none during the test. */
+/** Number of records for a read benchmark: far fewer than the topic retains, so that retention deletes none during the test. */
 const recordsToRead = ({ bytes }: Settings): number =>
   Math.min(FILL_RECORDS, Math.floor(RETENTION_BYTES / 2 / bytes));
 
-/** Writes records for a test that reads. */
+/** Fills the benchmark topic with records for a read benchmark. */
 async function fillFor(url: string, values: Settings, voice: Voice): Promise<void> {
   if (values.mode !== "consume" && values.mode !== "tail") return;
   const work = batchWork(
@@ -131,7 +131,7 @@ async function fillFor(url: string, values: Settings, voice: Voice): Promise<voi
   voice.progress("");
 }
 
-/** A tail starts at the records that were just written, because retention may delete older ones during the test. */
+/** The start offset of a `tail` benchmark: the records that were just written, because retention may delete older ones meanwhile. */
 async function firstOffset(url: string, values: Settings): Promise<number> {
   const { mode, token, ca } = values;
   if (mode !== "tail") return 0;
@@ -146,7 +146,7 @@ async function firstOffset(url: string, values: Settings): Promise<number> {
   return Math.max(0, (topic.partition_details?.[0]?.next_offset ?? 0) - recordsToRead(values));
 }
 
-/** Progress bar, elapsed time, throughput and latency. */
+/** Formats the progress line of a benchmark: progress bar, elapsed time, throughput and latency. */
 function progressLine(seen: LoadProgress, { seconds }: Settings): string {
   const { share, replies, records, errors, latency } = seen;
   const elapsed = Math.max(0.001, share * seconds);
@@ -160,11 +160,11 @@ function progressLine(seen: LoadProgress, { seconds }: Settings): string {
 
 const isSuccess = ([status]: [string, number]): boolean => status.startsWith("2");
 
-/** A tail has no complete reply during the test, so the records it received decide whether it succeeded. */
+/** Whether a benchmark succeeded. A streaming read (`tail`) never completes its reply, so the received records decide. */
 const isAllGood = ({ records, errors, unanswered, statuses }: LoadResult): boolean =>
   records > 0 && errors === 0 && unanswered === 0 && Object.entries(statuses).every(isSuccess);
 
-/** A tail may reach the end of the topic early, so its throughput counts only the time in which records arrived. */
+/** A streaming read (`tail`) may reach the end of the topic early, so its throughput counts only the time in which records arrived. */
 const recordsPerSecond = (result: LoadResult, { mode }: Settings): number =>
   mode === "tail"
     ? Math.round(result.records / Math.max(result.activeSeconds, 0.001))

@@ -15,11 +15,11 @@ import type { Voice } from "./terminal.ts";
 
 const CURVE = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const DAY_MS = 86_400_000;
-/** The longest validity of a node's certificate. A certificate must not outlive its authority. */
+/** Days for which a new certificate authority (CA) is valid. A node's certificate must not outlive its CA. */
 const AUTHORITY_DAYS = 3650;
-/** New certificates are backdated by this much, because the clocks of the nodes may differ. */
+/** Milliseconds by which new certificates are backdated, because the clocks of the nodes may differ. */
 const BACKDATED_MS = 3_600_000;
-/** X.520 limits a common name to 64 characters. A longer node id appears only in the DNS names. */
+/** X.520 limits a certificate's common name to 64 characters. A longer node id appears only in the certificate's DNS names. */
 const COMMON_NAME_CHARS_MAX = 64;
 
 /** The parsed options of `ayder certs`. */
@@ -27,7 +27,7 @@ interface Wanted {
   readonly directory: string;
   readonly nodes: readonly string[];
   readonly days: number;
-  /** Additional names and IP addresses for every certificate. */
+  /** Additional host names and IP addresses that every node certificate is valid for. */
   readonly hosts: readonly string[];
 }
 
@@ -41,7 +41,7 @@ interface Authority {
 
 type X509 = typeof import("@peculiar/x509");
 
-/** Creates the certificate and key files. Returns the exit status; throws when not all files were written. */
+/** Runs `ayder certs`: creates the certificate and key files. Returns the exit status; throws when not all files were written. */
 export async function certs(
   { values }: Given<"certs">,
   { print, isTerminal }: Voice,
@@ -104,7 +104,7 @@ async function make({ directory, nodes, days, hosts }: Wanted): Promise<string[]
   if (hasAuthority !== existsSync(caKeyPath))
     throw unusable(`One of ${caPath} and ${caKeyPath} is missing`);
 
-  // Imported here because no other command needs it. `@peculiar/x509` requires that `reflect-metadata` is loaded first.
+  // Import the X.509 library lazily, because no other command needs it. `@peculiar/x509` requires `reflect-metadata` to be loaded first.
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   x509.cryptoProvider.set(crypto);
@@ -123,7 +123,7 @@ async function make({ directory, nodes, days, hosts }: Wanted): Promise<string[]
   }
   attempt(`make ${directory}`, () => mkdirSync(directory, { recursive: true }));
   for (const [path, pem] of files) {
-    // Clients of any user read the certificates, and only the node reads its key.
+    // Certificates are readable by all users, because clients need them. A private key is readable only by its owner.
     const mode = path.endsWith(".key") ? 0o600 : 0o644;
     attempt(`write ${path}`, () => writeFileSync(path, pem, { flag: "wx", mode }));
   }

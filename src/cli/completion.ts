@@ -1,10 +1,10 @@
-// Generates shell completion scripts from the table of commands. Nothing about a single command is repeated here.
+// Generates shell completion scripts from the table of CLI commands. This file has no code for any specific command.
 
 import { allOptionsOf, flagsOf } from "./lookup.ts";
 import type { Argument, CommandFacts, Option } from "./option.ts";
 import { COMMAND_LIST, type CommandName, SHELLS } from "./table.ts";
 
-/** A shell that completion is written for. */
+/** A shell for which a completion script can be generated. */
 export type Shell = (typeof SHELLS)[number];
 
 /** Whether a completion script exists for the shell with this name. */
@@ -19,11 +19,11 @@ export function completionOf(shell: Shell): string {
 const NAMES = COMMAND_LIST.map(([name]) => name);
 const valueOptionsOf = (name: CommandName): [string, Option][] =>
   Object.entries(allOptionsOf(name)).filter(([, { value }]) => value !== undefined);
-/** The values to suggest for an argument. Command names are added here: the command table cannot list its own keys. */
+/** The values that shell completion suggests for an argument. Adds the command names: the command table cannot list its own keys. */
 const choicesOf = ({ name, choices }: Argument): readonly string[] | undefined =>
   name === "command" ? NAMES : choices;
 
-/** The bash code that completes a value or an argument; undefined when there is nothing to suggest. */
+/** The bash code that completes an option's value or a positional argument; undefined when there is nothing to suggest. */
 function bashReply({
   choices,
   completes,
@@ -149,7 +149,7 @@ function fishScript(): string {
         ? `'__fish_use_subcommand; or __fish_seen_subcommand_from serve'`
         : `'__fish_seen_subcommand_from ${name}'`;
     for (const [option, of] of Object.entries(allOptionsOf(name))) {
-      // -x: complete only the suggested values; -r: complete file names, too.
+      // In fish, `-x` completes only the suggested values; `-r` completes file names, too.
       const kind = of.completes === "file" ? "-r" : "-x";
       const takes = of.value === undefined ? "" : ` ${kind}${extra(of)}`;
       lines.push(`complete -c ayder -n ${isThis} -l ${option}${takes} -d ${quoted(of.summary)}`);

@@ -11,10 +11,10 @@ import { missingFacts, missingLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
-/** Lines are buffered up to this many characters, because printing each line separately is slow. */
+/** Output lines are buffered up to this many characters, because printing each line separately is slow. */
 const PRINT_CHARS = 1 << 16;
 
-/** Prints every undamaged record. Returns the exit status: 3 when something in the directory is damaged. */
+/** Prints every undamaged record of a data directory. Returns the exit status: 3 when something in the directory is damaged. */
 export function exportRecords({ values }: Given<"export">, voice: Voice): number {
   const directory = resolve(values.data);
   const files = new NodeFiles(directory);
@@ -84,6 +84,6 @@ function* linesOf(records: SalvagedRecords): Generator<string> {
   }
 }
 
-/** A text is printed as it is. Other bytes are printed as base64 in a field with the suffix `_b64`. */
+/** Exports bytes as a JSON field: text as it is, and other bytes as base64 in a field with the suffix `_b64`. */
 const textOrBase64 = (name: string, bytes: Uint8Array): Record<string, string> =>
   isUtf8(bytes) ? { [name]: decodeText(bytes) } : { [`${name}_b64`]: bytes.toBase64() };

@@ -6,7 +6,7 @@ import { EXIT_CODES, FatalError, type FatalReason } from "../lib/fatal.ts";
 import { FileError } from "../log/mod.ts";
 import type { Voice } from "./terminal.ts";
 
-/** The reason (and so the exit status) of an error. */
+/** Classifies an error as a `FatalReason`, which determines the program's exit status. */
 export function reasonOf(error: unknown): FatalReason {
   if (error instanceof FatalError) return error.reason;
   if (error instanceof InvariantError) return "broken_invariant";
@@ -24,12 +24,12 @@ export function placeOf(error: unknown): string | undefined {
   return isOurs && error instanceof Error ? error.stack : undefined;
 }
 
-/** The problems of a configuration, one per line. */
+/** Formats the problems found in a configuration, one per line. */
 export const problemLines = (problems: readonly ConfigProblem[]): string =>
   problems.map(problemLine).join("\n");
 
 function problemLine({ variable, value, range }: ConfigProblem): string {
-  // Values that may be secrets are replaced by a note in brackets.
+  // The configuration loader has replaced values that may be secrets by a note in parentheses. Do not print that note as the value.
   const isShown = value !== "" && !value.startsWith("(");
   return `${variable}${isShown ? `=${value}` : ""}: ${range}`;
 }

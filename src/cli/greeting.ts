@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import type { Config } from "../config/mod.ts";
 
-/** The summary after the start of a node. */
+/** Formats the message that a node prints after its start: address, token, data directory and example requests. */
 export function greetingOf({
   version,
   url,

@@ -24,7 +24,7 @@ export async function healthcheck(
   const url = readyUrl(loaded.value.config);
   const reply = await fetch(url, {
     signal: AbortSignal.timeout(TIMEOUT_MS),
-    // The certificate names the public host, not loopback. This is safe because the request contains no secret.
+    // Skip the host name check: the certificate names the public host, not loopback. This is safe because the request has no secret.
     tls: ca === undefined ? { rejectUnauthorized: false } : { ca, checkServerIdentity: anyHost },
   }).catch((error: unknown) => {
     throw unavailable(url, ACT, error);

@@ -8,8 +8,8 @@ import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { usageOf } from "./help.ts";
 
 /**
- * The files in an earlier backup, and in the backups beside it on which it is based. Files of a backup that is missing from
- * the directory are not included, so the new backup contains them again.
+ * Lists the files that an earlier backup holds, together with the backups in its directory on which it is based. If one of
+ * those backups is missing, its files are not listed, so the new incremental backup contains them again.
  */
 export function heldIn(since: string, file: string): HeldFiles {
   using shelf = new BackupShelf(dirname(since));
@@ -42,7 +42,7 @@ function isSameFile(one: string, other: string): boolean {
   return left !== undefined && left.ino === right?.ino && left.dev === right.dev;
 }
 
-/** The request body that tells the node which files it need not send. */
+/** The request body of an incremental backup, which tells the node which files it need not send. */
 export const wireOf = ({ incarnation, backups }: HeldFiles): string =>
   JSON.stringify({
     incarnation,

@@ -1,4 +1,4 @@
-// Generates the help texts from the table of commands.
+// Generates the help texts from the table of CLI commands.
 
 import { allOptionsOf, listOf } from "./lookup.ts";
 import type { Argument, CommandFacts, Option } from "./option.ts";
@@ -34,17 +34,17 @@ export function explain({
   return facts.length === 0 ? summary : `${summary} (${facts.join("; ")})`;
 }
 
-/** An option as the user types it. */
+/** Formats a command-line option for the help text, as the user types it. */
 export const optionText = (name: string, { value }: Option): string =>
   value === undefined ? `--${name}` : `--${name} ${value}`;
 
-/** An argument as usage lines show it. */
+/** Formats a positional argument as the usage line shows it. */
 export const argumentText = ({ name, isOptional, isList }: Argument): string => {
   const text = isList ? `-- <${name}>...` : `<${name}>`;
   return isOptional ? `[${text}]` : text;
 };
 
-/** The help of one command. */
+/** Returns the help text of one CLI command. */
 export function helpOf(name: CommandName, style: Style): string {
   const { summary, details, arguments: words, examples }: CommandFacts = COMMANDS[name];
   const lines = [`${style.bold(`ayder ${name}`)}: ${summary}`];
@@ -65,7 +65,7 @@ export function helpOf(name: CommandName, style: Style): string {
   return lines.join("\n");
 }
 
-/** All commands, one per line. */
+/** Returns the overview in the CLI's help, which lists all commands, one per line. */
 export function overview(style: Style): string {
   return [
     "Ayder: an HTTP-native durable event log",

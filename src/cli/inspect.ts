@@ -39,14 +39,14 @@ const ARCHIVE_HEAD = [
 ];
 const TOPIC_HEAD = ["topic", "id", "mode", "partitions", "records", "ever written"];
 /**
- * Maximum number of attempts to inspect a directory, whose files a running node may change meanwhile.
+ * Maximum number of attempts to inspect a data directory, whose files a running node may change meanwhile.
  * Damage or a missing file is reported only if every attempt finds it.
  */
 const LOOKS_MAX = 4;
 const LOOK_PAUSE_MS = 150;
 
 /**
- * Inspects a directory. Returns the exit status: 3 when durable data is damaged.
+ * Runs `ayder inspect` on a data directory. Returns the exit status: 3 when durable data is damaged.
  * Throws `FatalError` or `FileError` when the directory is not a data directory, or a file in it cannot be read.
  */
 export async function inspect(
@@ -87,7 +87,7 @@ async function lookAt(files: NodeFiles): Promise<DirectoryReport> {
       const report = inspectLog(files);
       if (!report.isDamaged || look === LOOKS_MAX) return report;
     } catch (error) {
-      // A running node deleted the file after the directory was listed.
+      // A file is missing if a running node deleted it after the data directory was listed.
       const isGone = error instanceof FileError && error.kind === "not_found";
       if (!isGone || look === LOOKS_MAX) throw error;
     }

@@ -5,13 +5,13 @@ import { nearOf } from "../lib/nearest.ts";
 import type { CommandFacts, Option } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
-/** Whether a text names a command. */
+/** Whether a text is the name of a CLI command. */
 export const isCommand = (name: string): name is CommandName => Object.hasOwn(COMMANDS, name);
 
-/** Commands that are never suggested for a typo, because they start or kill nodes. */
+/** CLI commands that are never suggested for a typo, because they start or kill nodes. */
 const NEVER_SUGGESTED: readonly string[] = ["serve", "prove", "sandbox"];
 
-/** The message for an unknown command. Suggests a known one only if it is very similar. */
+/** The error message for an unknown CLI command. Suggests a known command only if its name is very similar. */
 export function unknownCommand(name: string): string {
   const candidates = Object.keys(COMMANDS).filter((known) => !NEVER_SUGGESTED.includes(known));
   const nearest = nearOf(name, candidates);
@@ -19,13 +19,11 @@ export function unknownCommand(name: string): string {
   return `Unknown command ${name}${suggestion || "."} Try: ayder help`;
 }
 
-/** Every option of a command, with its dashes. */
+/** The names of all options of a CLI command, with their leading dashes. */
 export const flagsOf = (name: CommandName): readonly string[] =>
   Object.keys(allOptionsOf(name)).map((option) => `--${option}`);
 
-/**
- * The options of a command, including those that all commands have. Commands such as `serve` also have a flag per setting.
- */
+/** The options of a CLI command, including those that all commands have. Commands such as `serve` also have a flag per setting. */
 export function allOptionsOf(name: CommandName): Readonly<Record<string, Option>> {
   const { options, takesSettings }: CommandFacts = COMMANDS[name];
   const settings = (takesSettings === undefined ? [] : describeFlags()).map(

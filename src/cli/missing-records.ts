@@ -1,8 +1,8 @@
-// Formats damaged records that a command could not read.
+// Formats the lists of records that a CLI command could not read because they are damaged.
 
 import type { MissingRecords } from "../log/mod.ts";
 
-/** Missing records for JSON output. */
+/** Converts the ranges of damaged, unreadable records into objects for `--json` output. */
 export const missingFacts = (missing: readonly MissingRecords[]): readonly object[] =>
   missing.map(({ topicId, topic, partition, offset, endOffset }) => ({
     ...(topic === undefined ? { topic_id: topicId } : { topic }),
@@ -11,7 +11,7 @@ export const missingFacts = (missing: readonly MissingRecords[]): readonly objec
     end_offset: endOffset,
   }));
 
-/** One line for every range of missing records. */
+/** Formats each range of damaged, unreadable records as one line of text. */
 export const missingLines = (missing: readonly MissingRecords[]): readonly string[] =>
   missing.map(
     ({ topicId, topic = `of id ${topicId}`, partition, offset, endOffset }) =>

@@ -1,4 +1,4 @@
-// Sends requests from commands to a running node, and turns failures into error messages.
+// Sends the HTTP requests of CLI commands to a running node, and turns failures into error messages.
 
 import { readFileSync } from "node:fs";
 import { certificatesIn } from "../config/mod.ts";
@@ -6,17 +6,17 @@ import { attempt } from "../io/mod.ts";
 import { InvariantError } from "../lib/assert.ts";
 import { FatalError } from "../lib/fatal.ts";
 
-/** One request to a node. */
+/** One HTTP request of a CLI command to a node. */
 export interface Question {
-  /** What the command is trying to do, for its error message: `take a backup`. */
+  /** What the CLI command is trying to do, for its error message, such as `take a backup`. */
   readonly act: string;
   readonly token: string;
-  /** The trusted CA certificates from `--ca`; undefined: those of the system. */
+  /** The trusted CA certificates from `--ca`; undefined: the system's CA certificates are used. */
   readonly ca: string | undefined;
   readonly body?: string | Uint8Array;
   /** The HTTP method. Default: `POST` with a body, `GET` without. */
   readonly method?: string | undefined;
-  /** Additional headers besides the token. */
+  /** HTTP request headers to send besides the `Authorization` header. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -77,7 +77,7 @@ export class NodeUnavailable extends FatalError {
   }
 }
 
-/** The error of a command when a request to a node failed. A broken invariant is our own bug, and is returned as it is. */
+/** Wraps the cause of a failed request to a node in `NodeUnavailable`. An `InvariantError` is a bug, and is returned unchanged. */
 export function unavailable({ origin }: URL, act: string, why: unknown, isPassing = false): Error {
   if (why instanceof InvariantError) return why;
   const said = why instanceof Error ? why.message : String(why);

@@ -1,17 +1,17 @@
-// The types of the table of commands: options, arguments and commands, and the types of their parsed values.
+// The types of the table of CLI commands: options, arguments and commands, and the types of their parsed values.
 
-/** An option. Without `value` it is a switch. */
+/** The definition of a command-line option. An option without `value` is a boolean switch. */
 export interface Option {
-  /** What the option does, in one sentence. */
+  /** What the command-line option does, in one sentence for the help text. */
   readonly summary: string;
-  /** The placeholder for the value in help texts. */
+  /** The placeholder for the option's value in help texts. */
   readonly value?: string;
-  /** The value of the option when it is not given. */
+  /** The default value of the command-line option. */
   readonly fallback?: string;
-  /** An environment variable that sets the option's default. */
+  /** An environment variable that sets the default of the command-line option. */
   readonly variable?: string;
   readonly isRequired?: true;
-  /** The only values that the option accepts. */
+  /** The only values that the command-line option accepts. */
   readonly choices?: readonly string[];
   /** Restricts the option's value to a whole number from a minimum to a maximum. */
   readonly range?: readonly [number, number];
@@ -21,34 +21,34 @@ export interface Option {
 /** What shell completion suggests as the option's value. */
 export type Completes = "file" | "directory";
 
-/** A positional argument. */
+/** The definition of a positional command-line argument. */
 export interface Argument {
   readonly name: string;
   readonly summary: string;
   readonly isOptional?: true;
   readonly choices?: readonly string[];
-  /** The argument takes all remaining words. Words that begin with a dash must come after `--`. */
+  /** Set if the argument takes all remaining words of the command line. Words that begin with a dash must come after `--`. */
   readonly isList?: true;
-  /** Set if the argument is the URL of a node. */
+  /** Set if the command-line argument is the URL of a node. */
   readonly isUrl?: true;
   readonly completes?: Completes;
 }
 
-/** The definition of a command: its help text, arguments and options. */
+/** The definition of a CLI command: its help text, arguments and options. */
 export interface CommandFacts {
-  /** What the command does, in one sentence. */
+  /** What the CLI command does, in one sentence for the help text. */
   readonly summary: string;
-  /** More sentences for the help of the command. */
+  /** A longer description for the help text of the CLI command. */
   readonly details?: string;
   readonly arguments: readonly Argument[];
   readonly options: Readonly<Record<string, Option>>;
-  /** The command also accepts the settings of a node, as the same flags as `serve`. */
+  /** Set if the CLI command also accepts the settings of a node, with the same flags as `ayder serve`. */
   readonly takesSettings?: true;
-  /** Command lines for the help text. */
+  /** Example command lines for the help text. */
   readonly examples: readonly string[];
 }
 
-/** The type of an option's parsed value. */
+/** The type of a command-line option's parsed value. */
 export type ValueOf<Of extends Option> = Of extends { readonly value: string }
   ? (Of extends { readonly range: readonly [number, number] } ? number : string) extends infer Read
     ? Of extends { readonly fallback: string } | { readonly isRequired: true }
@@ -57,7 +57,7 @@ export type ValueOf<Of extends Option> = Of extends { readonly value: string }
     : never
   : boolean;
 
-/** The types of the parsed options of a command. */
+/** The types of the parsed options of a CLI command. */
 export type Values<Facts extends CommandFacts> = {
   readonly [Name in keyof Facts["options"]]: ValueOf<Facts["options"][Name]>;
 };

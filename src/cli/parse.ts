@@ -8,7 +8,7 @@ import { flagsOf, isCommand, listOf, unknownCommand } from "./lookup.ts";
 import type { CommandFacts, Option, Values } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
-/** The command to run and its arguments. */
+/** The CLI command to run, and its arguments. */
 export interface Command {
   readonly name: CommandName;
   readonly argv: readonly string[];
@@ -16,7 +16,7 @@ export interface Command {
   readonly isHelp: boolean;
 }
 
-/** Finds the command. A failure is an error message. */
+/** Finds the command that a command line names. Returns an error message on failure. */
 export function parseCommand(argv: readonly string[]): Result<Command, string> {
   const [first = "serve", ...rest] = argv;
   const isHelp = argv.includes("--help") || argv.includes("-h");
@@ -30,15 +30,15 @@ export function parseCommand(argv: readonly string[]): Result<Command, string> {
   return succeed({ name: first, argv: rest, isHelp });
 }
 
-/** The parsed options and positional arguments of a command. */
+/** The parsed options and positional arguments of a CLI command. */
 export interface Given<Name extends CommandName> {
   readonly values: Values<(typeof COMMANDS)[Name]>;
-  /** The positional arguments. All required ones are present. */
+  /** The positional arguments of the command line. The parser has checked that all required arguments are present. */
   readonly words: readonly string[];
 }
 
 /**
- * Parses the arguments of a command. A failure lists all problems, one per line.
+ * Parses the arguments of a CLI command. A failure lists all problems, one per line.
  * @param env Environment variables, which set the defaults of some options.
  */
 export function parseArguments<Name extends CommandName>(
@@ -70,7 +70,7 @@ export function parseArguments<Name extends CommandName>(
   return succeed({ values: values as Values<(typeof COMMANDS)[Name]>, words });
 }
 
-/** The address of a node as people write it: `localhost:1109` means plain HTTP. */
+/** Turns a node's address, as a user types it, into a URL: `localhost:1109` means plain HTTP. */
 export const addressOf = (text: string): string =>
   /^[^/]+:\d+$/.test(text) ? `http://${text}` : text;
 
@@ -97,7 +97,7 @@ export function partArguments(
 }
 
 interface Read {
-  /** The options by name. The value of a switch is an empty text. */
+  /** The given command-line options by name. The value of a boolean switch is the empty string. */
   readonly values: Map<string, string>;
   readonly words: string[];
   readonly problems: string[];
@@ -118,7 +118,7 @@ function readTokens(name: CommandName, facts: CommandFacts, argv: readonly strin
     tokens: true,
   });
   const read: Read = { values: new Map(), words: [], problems: [] };
-  // The word after an unknown option may be its value and a secret, so no message repeats it.
+  // The word after an unknown option may be that option's value and a secret, so no error message repeats the word.
   let isValueOfUnknown = false;
   for (const token of tokens) {
     if (token.kind === "positional" && !isValueOfUnknown) read.words.push(token.value);

@@ -1,29 +1,29 @@
-// Sends requests to a cluster, and repeats them while it has no leader.
+// Sends HTTP requests to a cluster, and retries them while the cluster has no leader.
 
 import { ask, NodeUnavailable, type Question } from "./node-client.ts";
 
-/** How long to wait for a leader, and how often to ask in that time. */
+/** How long the client waits for the cluster to elect a leader, and how often it retries in that time. */
 const PATIENCE_MS = 30_000;
 const PAUSE_MS = 250;
 
 /** The options that all requests of a retrying client share. */
 export type Asking = Omit<Question, "body" | "headers">;
 
-/** A client that retries during elections. Use it only for idempotent requests. */
+/** An HTTP client that retries requests during leader elections. Use it only for idempotent requests. */
 export class PatientClient {
   readonly #anyNode: URL;
   /** URL of the node that answered the last request. Redirects were followed, so this node is the leader. */
   #url: URL;
   readonly #asking: Asking;
 
-  /** @param url Address of any node. */
+  /** @param url The HTTP address of any node of the cluster. */
   constructor(url: URL, asking: Asking) {
     this.#anyNode = url;
     this.#url = url;
     this.#asking = asking;
   }
 
-  /** Sends a request, and repeats it during an election. With a body it is a `POST`. Returns the reply. */
+  /** Sends an HTTP request, and retries it during a leader election. A request with a body is a `POST`. Returns the reply. */
   async ask(
     path: string,
     body?: object,

@@ -8,7 +8,7 @@ import { usageOf } from "./help.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
-/** The path prefix of modules inside a compiled executable. */
+/** The path prefix of modules inside an executable that Bun has compiled. */
 const EMBEDDED = "/$bunfs/";
 
 /** The environment variables and program version, for commands that start nodes. */
@@ -21,7 +21,7 @@ export interface Surroundings {
 export const ownProgram = (): readonly string[] =>
   Bun.main.startsWith(EMBEDDED) ? [process.execPath] : [process.execPath, Bun.main];
 
-/** The environment variables for started nodes. Settings (`RF_…`) are not inherited. */
+/** The environment variables for nodes that a command starts. Settings (`RF_…`) of this process are not inherited. */
 export const nodeEnvironment = ({ env }: Surroundings): Readonly<Record<string, string>> => {
   const { PATH = "/usr/bin:/bin", HOME = "/", TMPDIR } = env;
   return { PATH, HOME, ...(TMPDIR !== undefined && { TMPDIR }) };

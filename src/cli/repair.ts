@@ -10,11 +10,11 @@ import type { Given } from "./parse.ts";
 import { tableOf, type Voice } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
-/** Longer lists are cut on a terminal; `--json` prints everything. */
+/** Maximum lines of a list in the text output of `ayder repair`; `--json` prints everything. */
 const LINES_MAX = 50;
 
 /**
- * Plans a repair, and applies it with `--accept-loss`. Returns the exit status: 3 when there is damage that was not
+ * Plans the repair of a data directory, and carries it out with `--accept-loss`. Returns the exit status: 3 when there is damage that was not
  * repaired.
  */
 export function repair({ values, words: [path = ""] }: Given<"repair">, voice: Voice): number {

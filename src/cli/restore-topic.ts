@@ -14,14 +14,14 @@ import type { Given } from "./parse.ts";
 import { type Asking, PatientClient } from "./patient-client.ts";
 import type { Voice } from "./terminal.ts";
 
-/** Maximum bytes of keys and values in one transaction. A larger record is sent in a request of its own, without base64. */
+/** Maximum bytes of keys and values in one transaction of a topic restore. A larger record is sent alone, without base64. */
 const BATCH_BYTES = 256 << 10;
 const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
-/** The consumer group under which the last record of a partition is read. Nothing is committed for it. */
+/** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
 const READER = "ayder.restore";
 
-/** Restores one topic. Returns the exit status; throws when the topic is missing, or could not be restored completely. */
+/** Restores one topic from a backup. Returns the exit status; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
@@ -93,13 +93,13 @@ interface Run {
   count: number;
 }
 
-/** One partition of the target topic during the restore. */
+/** The progress of a topic restore in one partition of the target topic. */
 class TargetPartition {
-  /** Number of records that the partition had before this run. */
+  /** Number of records that the target partition had before this run of the restore. */
   readonly found: number;
   /** Number of the backup's records processed so far, which is also the offset that the next record gets. */
   taken = 0;
-  /** The offsets that the processed records had in the backup. */
+  /** The original offsets of the records restored so far, as ranges of consecutive offsets in the backup. */
   readonly #runs: Run[] = [];
 
   constructor(found: number) {
@@ -113,7 +113,7 @@ class TargetPartition {
     this.taken += 1;
   }
 
-  /** How many of the processed records had an offset up to `offset` in the backup. */
+  /** How many of the records restored so far had an offset up to `offset` in the backup. */
   countTo(offset: number): number {
     return this.#runs.reduce(
       (sum, run) => sum + Math.min(run.count, Math.max(0, offset - run.offset + 1)),
@@ -122,7 +122,7 @@ class TargetPartition {
   }
 }
 
-/** A record to be stored, with the offset that it must get. */
+/** A record to restore from a backup, with the offset that it must get in the target topic. */
 interface NextRecord extends StoredRecord {
   readonly nextOffset: number;
 }
@@ -151,7 +151,7 @@ class Target {
     return this.#partitions.reduce((sum, { found }) => sum + found, 0);
   }
 
-  /** Creates the topic if it does not exist, and reads how many records each partition has. */
+  /** Creates the target topic of the restore if it does not exist, and reads how many records each partition has. */
   async open(partitions: number): Promise<void> {
     await this.#cluster.ask("/broker/topics", { name: this.#topic, partitions });
     const shown = await this.#cluster.ask(`/broker/topics/${this.#topic}`);
@@ -159,7 +159,7 @@ class Target {
     this.#partitions = details.map(({ next_offset: next }) => new TargetPartition(next));
   }
 
-  /** Checks that existing records come from this backup, by comparing the last record of each partition. */
+  /** Checks that the target topic's existing records come from this backup, by comparing the last record of each partition. */
   async verify(records: Iterable<StoredRecord>): Promise<void> {
     const counts = this.#partitions.map(() => 0);
     for (const record of records) {
@@ -179,7 +179,7 @@ class Target {
     if (this.#partitions.some(({ found }, i) => found > (counts[i] ?? 0))) throw this.#isOther();
   }
 
-  /** Stores a record of the backup, unless an earlier run has already stored it. */
+  /** Writes a record of the backup to the target topic, unless an earlier run of the restore has already written it. */
   async take(record: StoredRecord): Promise<void> {
     const partition = this.#partitions[record.partition];
     assert(partition !== undefined, "A topic must have the partitions that it was made with");
@@ -195,7 +195,7 @@ class Target {
     this.#batchBytes += bytes;
   }
 
-  /** Stores the remaining records, and commits offsets for the groups that have none yet. */
+  /** Ends a topic restore: writes the buffered records, and commits offsets for the consumer groups that have none yet. */
   async finish(positions: readonly StoredPosition[]): Promise<void> {
     await this.#flush();
     const known = await this.#knownGroups();
@@ -222,7 +222,7 @@ class Target {
     }
   }
 
-  /** Stores the buffered records in one transaction. */
+  /** Writes the buffered records of the backup to the target topic in one transaction. */
   async #flush(): Promise<void> {
     const batch = this.#batch;
     if (batch.length === 0) return;
@@ -242,9 +242,7 @@ class Target {
     this.stored += batch.length;
   }
 
-  /**
-   * Stores one record in a request of its own: a large record, or a CloudEvent, whose headers are sent as request headers.
-   */
+  /** Restores one record in a request of its own: a large record, or a CloudEvent, whose headers are sent as request headers. */
   async #storeAlone({ partition, key, value, headers, nextOffset }: NextRecord): Promise<void> {
     const keyed = key === undefined ? "" : `&key=${percentEncoded(key)}`;
     const path = `/broker/topics/${this.#topic}/produce?partition=${partition}&expected_offset=${nextOffset}&idempotency_key=${repeatKey(partition, nextOffset)}${keyed}`;

@@ -23,11 +23,11 @@ import { restoreTopic } from "./restore-topic.ts";
 import type { Voice } from "./terminal.ts";
 
 const MAKE_DIRECTORY = { recursive: true, mode: 0o700 } as const;
-/** Bytes between two progress updates on a terminal. */
+/** Bytes that a restore processes between two progress updates on a terminal. */
 const PROGRESS_BYTES = 64 << 20;
 /**
- * ext4 creates this directory in the root of every file system. The target directory counts as empty with it, and it is
- * never deleted.
+ * ext4 creates `lost+found` in the root of every file system. A restore treats a target directory with only this entry as
+ * empty, and never deletes the entry.
  */
 const FILE_SYSTEM_DIRECTORY = "lost+found";
 
@@ -37,7 +37,7 @@ export type StateOf = (
   nodeId: string,
 ) => Promise<{ readonly appliedIndex: number; readonly hash: string }>;
 
-/** Restores one backup. Returns the exit status; throws when the directory could not be restored. */
+/** Runs `ayder restore`. Returns the exit status; throws when the data directory could not be restored. */
 export async function restore(
   given: Given<"restore">,
   stateOf: StateOf,
@@ -85,19 +85,19 @@ export async function restore(
 const contentOf = (directory: string): readonly string[] =>
   readdirSync(directory).filter((name) => name !== FILE_SYSTEM_DIRECTORY);
 
-/** The input of a restore. */
+/** The parameters for restoring a backup into a data directory. */
 interface Making {
   readonly backup: StoredBackup;
   /** The directory with the earlier backups on which an incremental backup is based. */
   readonly shelf: BackupShelf;
-  /** The empty directory to restore into. */
+  /** The empty data directory into which the backup is restored. */
   readonly directory: string;
   readonly nodeId: string;
   readonly stateOf: StateOf;
   readonly voice: Voice;
 }
 
-/** Restores into the directory, or leaves it empty on failure. Returns the state that a node recovers from it. */
+/** Restores a backup into the data directory, or leaves the directory empty on failure. Returns the state that a node recovers from it. */
 async function make(
   making: Making,
 ): Promise<Awaited<ReturnType<StateOf>> & { readonly missing: readonly MissingRecords[] }> {
@@ -118,7 +118,7 @@ async function make(
   }
 }
 
-/** Reads the backup and writes the directory. Returns the state that a node must recover from it. */
+/** Writes the files of a data directory from a backup. Returns the state that a node must recover from the directory. */
 function build({ backup, shelf, directory, nodeId, voice }: Making): {
   readonly index: number;
   readonly hash: string | null;

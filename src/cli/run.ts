@@ -1,4 +1,4 @@
-// Runs a command other than the server.
+// Runs any CLI command other than the server.
 
 import { basename } from "node:path";
 import { type ConfigInput, describeConfig, describeSettings } from "../config/mod.ts";
@@ -36,7 +36,7 @@ import { openVoice, type Voice } from "./terminal.ts";
 import { type Build, buildLines, describeBuild } from "./version.ts";
 import { inSnakeCase } from "./wire.ts";
 
-/** What `main.ts` passes in for the commands: the build's identity, and a function that opens a data directory. */
+/** What `main.ts` passes to the CLI commands: the build's identity, and a function that opens a data directory. */
 interface Services {
   readonly build: Build;
   readonly stateOf: StateOf;
@@ -74,7 +74,7 @@ async function run(
     givenTo(of, words, input.env);
   switch (name) {
     case "serve":
-      // Not reached: `main.ts` handles `serve` itself.
+      // Not reached: `main.ts` handles the `serve` command itself.
       return EXIT_CODES.unexpected;
     case "version":
       return versionCommand(given(name, argv), services, input, voice);
@@ -135,7 +135,7 @@ async function run(
   }
 }
 
-/** Parses the arguments, or throws the problems in them. */
+/** Parses the arguments of a CLI command. Throws an error that lists all their problems. */
 function givenTo<Name extends CommandName>(
   name: Name,
   argv: readonly string[],

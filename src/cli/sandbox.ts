@@ -6,7 +6,7 @@ import type { Given } from "./parse.ts";
 import { nodeEnvironment, ownProgram, type Surroundings } from "./prove.ts";
 import type { Voice } from "./terminal.ts";
 
-/** Serves the sandbox until a signal arrives. Returns the exit status. */
+/** Runs `ayder sandbox`: serves its web page until the process gets a signal. Returns the exit status. */
 export async function sandbox(
   { values }: Given<"sandbox">,
   surroundings: Surroundings,

@@ -1,4 +1,4 @@
-// The table of commands and options. Parsing, help, completion and the reference page all use it.
+// The table of CLI commands and their options. Argument parsing, help, shell completion and the reference page all use it.
 
 import { basename } from "node:path";
 import { MANUAL } from "../manual/mod.ts";
@@ -22,7 +22,7 @@ export const SHELLS = ["bash", "zsh", "fish"] as const;
 /** The workloads of `ayder bench`. */
 export const BENCH_MODES = ["produce", "batch", "consume", "tail"] as const;
 
-/** Every command by name. `serve` is also the command when none is given. */
+/** The definition of every CLI command, by name. `serve` is the default when no command is given. */
 export const COMMANDS = {
   serve: {
     summary: "Run a node (the default).",
@@ -339,8 +339,8 @@ export const COMMANDS = {
   },
 } as const satisfies Readonly<Record<string, CommandFacts>>;
 
-/** The name of a command. */
+/** The name of a CLI command. */
 export type CommandName = keyof typeof COMMANDS;
 
-/** The commands in the order of the table, typed as the general `CommandFacts`. */
+/** The CLI commands as `[name, definition]` pairs, in the order of `COMMANDS`, typed as the general `CommandFacts`. */
 export const COMMAND_LIST = Object.entries(COMMANDS) as readonly [CommandName, CommandFacts][];

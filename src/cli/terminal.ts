@@ -13,7 +13,7 @@ export interface Style {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Colours only on a terminal that supports them, and not when `NO_COLOR` is set to any value (no-color.org). */
+/** Returns a style that colours text only on a terminal that supports colours, and not when `NO_COLOR` is set (no-color.org). */
 export function styleOf(isTerminal: boolean, env: Environment): Style {
   const { NO_COLOR = "", TERM } = env;
   const isColoured = isTerminal && NO_COLOR === "" && TERM !== "dumb";
@@ -24,7 +24,7 @@ export function styleOf(isTerminal: boolean, env: Environment): Style {
   return { bold: mark(1), dim: mark(2), red: mark(31), green: mark(32) };
 }
 
-/** The output of a command. */
+/** The output channels of a CLI command: standard output, standard error and the progress line. */
 export interface Voice {
   readonly print: (line: string) => void;
   /** Prints an error on standard error, so that it does not mix with the output in a pipe. */
@@ -32,13 +32,11 @@ export interface Voice {
   /** Replaces the progress line; does nothing when standard error is not a terminal. */
   readonly progress: (text: string) => void;
   readonly style: Style;
-  /** Whether the output goes to a terminal. Otherwise another program reads it. */
+  /** Whether the command's output goes to a terminal, and not to a pipe or a file. */
   readonly isTerminal: boolean;
 }
 
-/**
- * Writes to standard output before it returns. Ends the process when nobody reads any more, as in `ayder tail t | head -1`.
- */
+/** Writes to standard output synchronously. Exits the process when the pipe's reader is gone, as in `ayder tail t | head -1`. */
 export function emit(content: string | Uint8Array): void {
   let rest = Buffer.from(content);
   while (rest.length > 0) {
@@ -54,7 +52,7 @@ export function emit(content: string | Uint8Array): void {
   }
 }
 
-/** Writes to the standard output and standard error of this process. */
+/** Creates the output channels of a CLI command, which write to this process's standard output and standard error. */
 export function openVoice(env: Environment): Voice {
   return {
     print: (line) => emit(`${line}\n`),
@@ -67,7 +65,7 @@ export function openVoice(env: Environment): Voice {
   };
 }
 
-/** A cell of a table. Numbers are aligned to the right. */
+/** A cell of a table that is printed on a terminal. Numbers are aligned to the right. */
 export type Cell = string | number;
 
 /** Formats a table with a header row. Each column is as wide as its widest cell; the last column is not padded. */
@@ -101,13 +99,13 @@ const UNITS = [
   [1000, "s"],
 ] as const;
 
-/** A duration in its largest unit: `12 min`. */
+/** Formats a duration in its largest unit, such as `12 min`. */
 export function ageText(ms: number): string {
   const [size, unit] = UNITS.find(([least]) => ms >= least) ?? [1, "ms"];
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
-/** A size in its largest unit: `3.5 MiB`. */
+/** Formats a number of bytes in its largest unit, such as `3.5 MiB`. */
 export function sizeText(bytes: number): string {
   const unit = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   const value = bytes / 1024 ** unit;
@@ -117,7 +115,7 @@ export function sizeText(bytes: number): string {
 
 const BAR_CHARS = 24;
 
-/** A progress bar. @param share 0 to 1; the bar is full at 1. */
+/** Draws a progress bar as text. @param share 0 to 1; the bar is full at 1. */
 export function barOf(share: number): string {
   const full = Math.round(Math.min(1, Math.max(0, share)) * BAR_CHARS);
   return `[${"#".repeat(full)}${"-".repeat(BAR_CHARS - full)}]`;

@@ -14,7 +14,7 @@ export interface Build {
   readonly target: string;
 }
 
-/** Collects the output of `--verbose`, with the field names of `--json`. */
+/** Collects the output of `ayder version --verbose`, with the field names that `--json` prints. */
 export async function describeBuild(build: Build, input: Omit<ConfigInput, "argv">) {
   const loaded = loadConfig({ ...input, argv: [] });
   const asked = loaded.ok ? loaded.value.config.disk : "auto";
@@ -39,8 +39,8 @@ export async function describeBuild(build: Build, input: Omit<ConfigInput, "argv
 }
 
 /**
- * A temporary directory for the disk test, so that the data directory stays untouched. Undefined when none can be created,
- * for example in a read-only container.
+ * Creates a temporary directory for probing the disk, so that the data directory stays untouched. Returns undefined when
+ * none can be created, for example in a read-only container.
  */
 function scratchDirectory(): string | undefined {
   try {
@@ -50,7 +50,7 @@ function scratchDirectory(): string | undefined {
   }
 }
 
-/** Formats the result of `describeBuild` as text. */
+/** Formats the output of `ayder version --verbose` as lines of text. */
 export function buildLines(facts: Awaited<ReturnType<typeof describeBuild>>): readonly string[] {
   const usable = facts.io_uring;
   return [

@@ -1,4 +1,4 @@
-// The building blocks of the cluster settings in the schema, like those in `fields.ts`.
+// The parsers for the cluster settings in the configuration schema, like those for other settings in `fields.ts`.
 
 import * as v from "valibot";
 import { type Field, field, parseAddress } from "./fields.ts";
@@ -15,7 +15,7 @@ import {
 export const nodeId = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.trim(), v.regex(NODE_ID)), description, { range: NODE_ID_RANGE });
 
-/** The list of nodes; undefined when it is not set. */
+/** A setting with the list of the cluster's nodes; undefined when it is not set. */
 export const nodeList = (description: string): Field<readonly ClusterNode[] | undefined> =>
   field(
     v.pipe(
@@ -34,7 +34,7 @@ export const nodeList = (description: string): Field<readonly ClusterNode[] | un
     },
   );
 
-/** How many nodes must have a write; undefined when it is not set. */
+/** A setting with the write concern: how many nodes must have a write before the reply. Undefined when it is not set. */
 export const writeConcern = (description: string): Field<WriteConcern | undefined> =>
   field(
     v.pipe(
@@ -51,7 +51,7 @@ export const writeConcern = (description: string): Field<WriteConcern | undefine
 export const secret = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.nonEmpty()), description, { range: "text", isSecret: true });
 
-/** The base URL of this node's HTTP address, or its host and port, without a slash at the end. */
+/** A setting with this node's advertised HTTP address: a base URL, or host and port, without a trailing slash. */
 export const advertised = (description: string): Field<string | undefined> =>
   field(
     v.pipe(
@@ -64,7 +64,7 @@ export const advertised = (description: string): Field<string | undefined> =>
     { range: "an http or https address without a path, or host:port" },
   );
 
-/** Other nodes copy the address into `Location` headers, followed by the path of the request. */
+/** Whether a text can be a node's advertised address. Other nodes copy it into `Location` headers, followed by the request path. */
 function isAdvertisable(text: string): boolean {
   const scheme = /^https?:\/\//.exec(text)?.[0];
   const address = parseAddress(text.slice(scheme?.length ?? 0));

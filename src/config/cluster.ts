@@ -9,12 +9,12 @@ import { tlsProblems } from "./tls.ts";
 import { KNOWN_TOKEN, SECRET_CHARS_MIN, type Token } from "./tokens.ts";
 import type { ClusterNode, WriteConcern } from "./topology.ts";
 
-/** The role of this node in a cluster. */
+/** The cluster settings of a node: its id, its peers, and how it replicates. */
 export interface ClusterConfig {
   readonly nodeId: string;
-  /** All nodes, including this one, in the order of `RF_HA_NODES`. */
+  /** All nodes of the cluster, including this node, in the order of `RF_HA_NODES`. */
   readonly nodes: readonly ClusterNode[];
-  /** Whether this node forms the cluster. */
+  /** Whether this node bootstraps a new cluster. */
   readonly isBootstrap: boolean;
   /** How many nodes must have a write before the reply. 1: the leader alone; 2 up to a majority: a majority. */
   readonly writeConcern: WriteConcern;
@@ -24,18 +24,18 @@ export interface ClusterConfig {
   readonly tls:
     | { readonly caPath: string; readonly certPath: string; readonly keyPath: string }
     | undefined;
-  /** Derived from `RF_HA_SECRET` or from the tokens; undefined when neither is set. Never logged. */
+  /** The secret that authenticates peers, derived from `RF_HA_SECRET` or from the tokens; undefined when neither is set. Never logged. */
   readonly secret: string | undefined;
-  /** A second secret that is accepted from peers while the secret is being changed. */
+  /** A second secret that is accepted from peers while the cluster's secret is being rotated. */
   readonly otherSecret: string | undefined;
   /** Whether the operator has allowed peers without authentication. */
   readonly isInsecure: boolean;
-  /** The base URL at which clients reach this node; undefined: the address on which it listens. */
+  /** The base URL at which clients reach this node; undefined: the address on which the node listens. */
   readonly advertiseUrl: string | undefined;
   /** Whether a follower sends writes to the leader by itself, instead of redirecting the client. */
   readonly isForwarding: boolean;
   readonly redirectStatus: 307 | 308;
-  /** A follower that is behind by more bytes than this gets whole files instead of log entries. */
+  /** A follower that lags by more bytes than this gets whole files from the leader instead of log entries. */
   readonly catchUpBytes: number;
   /** Host of this node's own entry in `RF_HA_NODES`, at which its peers reach it. */
   readonly raftHost: string;
@@ -52,7 +52,7 @@ const HEARTBEATS_PER_ELECTION = 6;
 /** Lower bound of the default election timeout, so that a busy disk or processor is not taken for a dead leader. */
 const ELECTION_TIMEOUT_MS_MIN = 300;
 
-/** Builds the cluster's part of the configuration. Undefined when clustering is off, or when `found` has a problem. */
+/** Builds the cluster settings of the configuration. Undefined when clustering is off, or when a problem was added to `found`. */
 export function clusterOf(
   settings: Settings,
   values: Readonly<Record<string, string>>,
@@ -195,7 +195,7 @@ function tlsOf(
   return ca && cert && key && { caPath: ca.path, certPath: cert.path, keyPath: key.path };
 }
 
-/** Returns a key derived from the secret, so that other modules never see the secret itself. */
+/** Derives the key that authenticates peers from `RF_HA_SECRET` or the tokens, so that other modules never see the secret itself. */
 function secretOf(settings: Settings): string | undefined {
   const { RF_HA_SECRET: secret } = settings;
   return secret === undefined ? secretOfTokens(settings) : derive("secret", secret);
@@ -209,7 +209,7 @@ function otherSecretOf(settings: Settings): string | undefined {
 
 function secretOfTokens(settings: Settings): string | undefined {
   const secrets = settings.RF_BEARER_TOKENS?.map(({ secret }: Token) => secret) ?? [];
-  // The default token is publicly known, so no secret can be derived from it.
+  // The default token `dev` is publicly known, so no cluster secret can be derived from it.
   const isKnown = secrets.every((secret) => secret === KNOWN_TOKEN);
   return isKnown ? undefined : derive("tokens", secrets.sort().join("\n"));
 }

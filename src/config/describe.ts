@@ -1,4 +1,4 @@
-// Generates the configuration reference from the schema, so that the two cannot differ.
+// Generates the configuration reference from the schema, so that the documentation cannot differ from the program.
 
 import { defaultOf, descriptionOf, factsOf, VARIABLES } from "./schema.ts";
 
@@ -13,7 +13,7 @@ For an unknown \`RF_\` variable it logs a warning with the most similar known na
 \`bun run docs\` generates this page from the schema.
 `;
 
-/** The metadata of one setting, as the reference shows them. */
+/** The metadata of one setting, as the configuration reference shows it. */
 export interface SettingFacts {
   readonly variable: string;
   readonly description: string;
@@ -22,7 +22,7 @@ export interface SettingFacts {
   readonly flag: string | undefined;
 }
 
-/** Every setting, in the order of the schema. */
+/** The metadata of every setting, in the order of the configuration schema. */
 export const describeSettings = (): readonly SettingFacts[] =>
   VARIABLES.map((variable) => {
     const { range, flag } = factsOf(variable);
@@ -41,9 +41,9 @@ export function describeConfig(): string {
   return `${HEAD}\n${sections.join("\n\n")}\n`;
 }
 
-/** A flag that sets a variable, for help and shell completion. */
+/** A command-line flag that sets a configuration variable, as help and shell completion show it. */
 export interface SettingFlag {
-  /** The name of the flag without its leading dashes. */
+  /** The name of the command-line flag without its leading dashes. */
   readonly name: string;
   readonly summary: string;
   readonly fallback: string | undefined;

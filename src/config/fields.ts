@@ -1,4 +1,4 @@
-// The building blocks of the configuration schema. Each parses a text into a value and describes its range in words.
+// The kinds of settings in the configuration schema. Each kind parses a text into a value and describes its range in words.
 
 import * as v from "valibot";
 import type { LogLevel } from "../lib/logger.ts";
@@ -6,17 +6,17 @@ import { parseTokens, type Token } from "./tokens.ts";
 
 /** The metadata of a setting: its accepted values, its flag, and how error messages show its value. */
 export interface FieldFacts {
-  /** The accepted values, in words: shown with every problem and in the reference. */
+  /** The setting's accepted values, in words. Error messages and the configuration reference show this text. */
   readonly range: string;
-  /** The command-line flag that sets the field, too. */
+  /** The command-line flag that also sets this setting. */
   readonly flag?: string;
-  /** The value is never shown, not even when it is invalid. */
+  /** Set if the setting is a secret: its value is never shown, not even when it is invalid. */
   readonly isSecret?: boolean;
-  /** The setting's value has several parts, and the error message names the invalid part. */
+  /** Set if the setting's value has several parts, and the error message names the invalid part. */
   readonly isExplained?: boolean;
 }
 
-/** A field of the configuration: optional text that becomes a value. */
+/** The schema of one setting, which parses an optional text into a value. */
 export type Field<Out> = v.GenericSchema<string | undefined, Out>;
 
 /** Defines a setting from its parser, description, metadata and default value. */
@@ -33,7 +33,7 @@ export const field = <Out>(
 const withFlag = (range: string, flag: string | undefined): FieldFacts =>
   flag === undefined ? { range } : { range, flag };
 
-/** A whole number from `minimum` to `maximum`. Without `fallback` the field is optional. */
+/** A setting with a whole number from `minimum` to `maximum`. Without `fallback` the setting is optional. */
 export const wholeNumber = <Fallback extends number | undefined>(
   fallback: Fallback,
   minimum: number,
@@ -56,7 +56,7 @@ export const wholeNumber = <Fallback extends number | undefined>(
     fallback === undefined ? undefined : String(fallback),
   );
 
-/** A whole number from 0 to `maximum`, or `auto`. */
+/** A setting with a whole number from 0 to `maximum`, or `auto`. */
 export const countOrAuto = (maximum: number, description: string): Field<number | "auto"> =>
   field(
     v.pipe(
@@ -115,7 +115,7 @@ export const text = (fallback: string, description: string, flag?: string): Fiel
 export const optionalPath = (description: string): Field<string | undefined> =>
   field(v.pipe(v.string(), v.nonEmpty()), description, { range: "a path to a readable file" });
 
-/** An address to listen on. A part that is not given is undefined. */
+/** A host and port to listen on. A part that is not given is undefined. */
 export interface Address {
   readonly host: string | undefined;
   readonly port: number | undefined;
@@ -144,15 +144,15 @@ const ADDRESS = v.pipe(
 );
 const ADDRESS_RANGE = "host, host:port, port or [v6]:port";
 
-/** The address to listen on for HTTP. */
+/** A setting with the address on which the node listens for HTTP. */
 export const address = (description: string, flag: string): Field<Address> =>
   field(ADDRESS, description, { range: ADDRESS_RANGE, flag }, ":1109");
 
-/** An optional address to listen on. */
+/** A setting with an optional address to listen on. */
 export const optionalAddress = (description: string): Field<Address | undefined> =>
   field(ADDRESS, description, { range: ADDRESS_RANGE });
 
-/** The list of tokens; undefined when it is not set. */
+/** A setting with a list of bearer tokens; undefined when it is not set. */
 export const tokenList = (description: string): Field<readonly Token[] | undefined> =>
   field(
     v.pipe(
@@ -173,7 +173,7 @@ export const tokenList = (description: string): Field<readonly Token[] | undefin
     },
   );
 
-/** The base URL of web pages, without a slash at the end. */
+/** A setting with the base URL of web pages, without a trailing slash. */
 export const webAddress = (fallback: string, description: string): Field<string> =>
   field(
     v.pipe(
@@ -188,7 +188,7 @@ export const webAddress = (fallback: string, description: string): Field<string>
     fallback,
   );
 
-/** A list of origins of web pages, or `*`; empty by default. */
+/** A setting with a list of CORS origins, or `*`; empty by default. */
 export const originList = (description: string): Field<readonly string[] | undefined> =>
   field(
     v.pipe(

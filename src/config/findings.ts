@@ -1,6 +1,6 @@
-// What the checks of the configuration report: problems, with which a node does not start, and notices.
+// The results of checking the configuration: problems, which keep a node from starting, and notices, which are only logged.
 
-/** One problem in the configuration. */
+/** An error in the configuration, which keeps the node from starting. */
 export interface ConfigProblem {
   readonly variable: string;
   /** The invalid value of the setting, as the operator gave it. Never contains a secret. */
@@ -9,14 +9,14 @@ export interface ConfigProblem {
   readonly range: string;
 }
 
-/** A notice for the operator, in the form of a log event. */
+/** A notice about the configuration for the operator, in the form of a log event. */
 export interface ConfigNotice {
   readonly level: "info" | "warn";
   readonly event: string;
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** The problems and notices that the checks found. */
+/** The problems and notices that the checks of the configuration found. */
 export interface Findings {
   readonly problems: ConfigProblem[];
   readonly notices: ConfigNotice[];

@@ -4,7 +4,7 @@
 
 import { assert } from "../lib/assert.ts";
 
-/** Maximum length of a topic or group name in characters: short enough for a file name and a metric label. */
+/** Maximum length of a topic or consumer group name in characters: short enough for a file name and a metric label. */
 export const NAME_CHARS_MAX = 120;
 /** Maximum number of partitions of one topic: each partition counts its own offsets, and a topic listing shows all partitions. */
 export const TOPIC_PARTITIONS_MAX = 256;
@@ -18,7 +18,7 @@ export const PARTITIONS_MAX = 100_000;
 export const GROUPS_MAX = 1_000_000;
 /** Maximum bytes of a record key: keys select a partition and are copied often. Content belongs in the value. */
 export const KEY_BYTES_MAX = 65_536;
-/** Maximum bytes of an idempotency key: the node keeps up to a million of them in memory. */
+/** Maximum bytes of an idempotency key: the node keeps up to a million such keys in memory. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 256;
 /** Maximum bytes of the headers that are stored with a record: the server accepts 16 KiB of headers per request. */
 export const RECORD_HEADERS_BYTES_MAX = 16_384;
@@ -52,44 +52,42 @@ export const UNREAD_BODY_BYTES_MAX = 65_535;
 export const READ_ON_MS = 10_000;
 /** Milliseconds without new bytes after which the server stops draining a refused request's body and replies. */
 export const READ_ON_IDLE_MS = 500;
-/** Maximum number of key namespaces that have keys: a token can be restricted to some namespaces. */
+/** Maximum number of non-empty namespaces in the key-value store. A token can be restricted to some namespaces. */
 export const NAMESPACES_MAX = 10_000;
-/** Bytes of memory that each key takes at least: its hash-table slot and its position in the sort order. */
+/** Minimum memory in bytes per key of the key-value store: its hash-table slot and its position in the sort order. */
 export const KEY_BYTES_MIN = 64;
-/** Number of keys in one listing when the request sets no limit. */
+/** Number of keys in one listing of the key-value store when the request sets no limit. */
 export const KEY_LIST_DEFAULT = 100;
-/** Maximum number of keys in one listing. */
+/** Maximum number of keys in one listing of the key-value store. */
 export const KEY_LIST_MAX = 1000;
 /** Maximum number of writes that wait to be committed, over all connections: one HTTP/2 connection can carry many of them. */
 export const WAITERS_MAX = 100_000;
-/** Maximum number of long polls and tails that may wait for records at the same time. */
+/** Maximum number of long polls and tails (streaming reads) that may wait for records at the same time. */
 export const TAIL_READERS_MAX = 10_000;
 /** Milliseconds between two keep-alives of server-sent events: proxies close silent streams after 30 s or more. */
 export const TAIL_KEEP_ALIVE_MS = 15_000;
-/** Milliseconds between two keep-alives of an NDJSON or raw tail: HTTP libraries often have read timeouts of 5 or 10 s. */
+/** Milliseconds between two keep-alives of an NDJSON or raw record stream: HTTP libraries often have read timeouts of 5 or 10 s. */
 export const LINES_KEEP_ALIVE_MS = 4000;
-/** Most partitions for which every server-sent event of a tail has an id. The id lists all offsets, about 8 bytes each. */
+/** Most partitions for which every server-sent event of a tail (streaming read) has an id. The id lists all offsets, about 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
-/** Bytes at which a chunk of a tail is sent: large enough for throughput, small enough per reader. */
+/** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
 export const TAIL_PIECE_BYTES = 131_072;
-/** Milliseconds that all readers together may use in one pass of the event loop. */
+/** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */
 export const READ_PASS_MS = 1;
-/** Milliseconds for which readers pause between two passes of the event loop while writes are in flight. */
+/** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
-/** Maximum number of chunks for readers that are read from disk at the same time. */
+/** Maximum number of reply chunks for consumers that are read from disk at the same time. */
 export const READS_ON_DISK_MAX = 4;
 /**
  * Bytes of values that are read in one step while a page of records is built, and the chunk size in which a large page is
  * sent.
  */
 export const CONSUME_STEP_BYTES = 262_144;
-/**
- * Milliseconds in which the reader of a tail must accept a chunk. After that it is disconnected and can resume by offset.
- */
+/** Milliseconds in which the client of a tail (streaming read) must accept a chunk. After that it is disconnected and can resume by offset. */
 export const TAIL_STALL_MS = 60_000;
 /** Milliseconds after which a client that reads nothing is disconnected, if other requests need the memory of its reply. */
 export const PRESSED_STALL_MS = 5000;
-/** Milliseconds between two checks whether there is memory for more of a reply. */
+/** Milliseconds between two checks whether there is free memory for the next chunk of a waiting HTTP reply. */
 export const REPLY_ROOM_LOOK_MS = 250;
 /**
  * Bytes up to which a reply is handed to the socket at once. A larger reply is buffered, and its memory is counted until
@@ -103,7 +101,7 @@ export const SMALL_REPLY_BYTES = 65_536;
 export const BACKUP_STALL_MS = 60_000;
 /** Milliseconds between two chunks of a backup, so that other requests get the thread: 256 KiB each, at most 85 MB/s. */
 export const BACKUP_PAUSE_MS = 3;
-/** Maximum number of records that one read of a tail requests. */
+/** Maximum number of records that a tail (streaming read) fetches from the broker at a time. */
 export const TAIL_RECORDS_MAX = 8192;
 /** Maximum number of records that one query, or one side of a join, may scan. */
 export const STREAM_RECORDS_MAX = 100_000;
@@ -111,15 +109,15 @@ export const STREAM_RECORDS_MAX = 100_000;
 export const STREAM_RECORDS_DEFAULT = 200;
 /** Maximum number of records that a query with `"limit":"all"` may scan. */
 export const STREAM_ALL_RECORDS_MAX = 10_000_000;
-/** Maximum number of rows of one JSON reply. */
+/** Maximum number of rows in the JSON reply to a query. */
 export const STREAM_ROWS_MAX = 5000;
-/** Maximum number of rows of one NDJSON reply, which is streamed while the query runs. */
+/** Maximum number of rows in the NDJSON reply to a query, which is streamed while the query runs. */
 export const STREAM_LINES_MAX = 10_000_000;
 /** Number of rows of a join when the request sets no limit. */
 export const JOIN_ROWS_DEFAULT = 200;
 /** Milliseconds by which the timestamps of two joined records may differ when the request sets no window. */
 export const JOIN_WINDOW_MS_DEFAULT = 60_000;
-/** Maximum bytes of rows in one JSON reply: without this limit, 5000 records of 1 MiB would be 5 GiB. */
+/** Maximum bytes of rows in the JSON reply to a query: without this limit, 5000 records of 1 MiB would be 5 GiB. */
 export const STREAM_REPLY_BYTES_MAX = 16_777_216;
 /** Maximum number of groups (`group by`) of one query, counted per time window. */
 export const STREAM_GROUPS_MAX = 100_000;
@@ -133,7 +131,7 @@ export const STREAM_TIME_MS_MAX = 120_000;
 export const STREAM_TIME_MS_DEFAULT = 30_000;
 /** Maximum number of queries and joins that may run at the same time: each may use the full state memory. */
 export const STREAM_REQUESTS_MAX = 8;
-/** Bytes of values that a query reads at once from one partition: some hundred records. */
+/** Bytes of record values that a query reads at once from one partition: a few hundred records. */
 export const STREAM_READ_BYTES = 65_536;
 /** Bytes of values that a query reads at once from all partitions of a topic together. */
 export const STREAM_SOURCE_BYTES = 1_048_576;
@@ -152,7 +150,7 @@ export const SQL_PARAMETERS_MAX = 1000;
 export const QUERY_BODY_BYTES_MAX = 1_048_576;
 /** Maximum number of characters of an SQL statement. */
 export const SQL_CHARS_MAX = 1_000_000;
-/** Bytes of values that the process of a query gets at once: larger pieces do not fit into the buffer of a socket. */
+/** Bytes of record values that a query's child process gets at once: larger chunks do not fit into the buffer of a socket. */
 export const QUERY_CHUNK_BYTES = 131_072;
 /** Size in bytes at which a chunk for a query process stops taking records of partitions other than the requested one. */
 export const QUERY_PASSED_BYTES = 524_288;
@@ -168,20 +166,17 @@ export const QUERY_IDLE_MAX = 2;
 export const QUERY_IDLE_BYTES_MAX = 134_217_728;
 /** Maximum number of topics of one listing. */
 export const TOPIC_LIST_MAX = 1000;
-/**
- * Characters after which a topic listing ends: a topic of 256 partitions takes 20,000, and another 20,000 for each of its
- * groups.
- */
+/** Characters after which a topic listing ends: a topic of 256 partitions takes 20,000, and another 20,000 per consumer group. */
 export const TOPIC_LIST_CHARS_MAX = 4_194_304;
-/** Maximum number of committed group offsets that are shown with a topic; a separate listing has all of them. */
+/** Maximum number of consumer group offsets that are shown with a topic; a separate listing has all of them. */
 export const TOPIC_GROUPS_SHOWN_MAX = 1000;
-/** Number of groups in one page of the list over all topics when the request sets no limit. */
+/** Number of consumer groups in one page of the listing over all topics when the request sets no limit. */
 export const GROUPS_SHOWN_DEFAULT = 100;
 /** Maximum number of committed offsets in one page of a consumer group listing. */
 export const GROUP_LIST_MAX = 1000;
 /** Maximum number of HTTP threads: the id of a waiting write has three bits for its thread. */
 export const HTTP_THREADS_MAX = 7;
-/** Maximum number of connections to one node: each takes some 2 KiB of memory at rest, and a descriptor. */
+/** Maximum number of client connections to one node: each takes about 2 KiB of memory when idle, and a file descriptor. */
 export const CONNECTIONS_MAX = 20_000;
 /** Maximum number of messages of a work queue in one request. */
 export const LEASED_MESSAGES_MAX = 1000;
@@ -192,29 +187,29 @@ export const QUEUE_PAUSE_MS_MAX = 2_592_000_000;
 export const QUEUE_ATTEMPTS_MAX = 1000;
 /** Maximum number of dead letters that one redrive request returns to their original topics. */
 export const REDRIVEN_MESSAGES_MAX = 10_000;
-/** Share of the process's file descriptors that connections may take: the log needs some, too. */
+/** Share of the process's file descriptors that client connections may take: the log files need descriptors, too. */
 export const CONNECTION_DESCRIPTORS_SHARE = 0.75;
-/** Milliseconds between two counts of the open connections. Thousands may be opened or closed in between. */
+/** Milliseconds between two counts of the open client connections. Thousands may be opened or closed in between. */
 export const CONNECTION_LOOK_MS = 100;
 /**
  * Seconds without traffic after which a connection is closed: the longest that Bun supports, and longer than every wait.
  */
 export const CONNECTION_IDLE_S = 255;
-/** Milliseconds between two checks of all deadlines. Timeouts are this exact, and no request needs a timer of its own. */
+/** Milliseconds between two checks of all request deadlines. This is the precision of timeouts; no request needs a timer of its own. */
 export const ALARM_TICK_MS = 50;
 /** Milliseconds in which requests in flight may finish when the node stops. */
 export const STOP_GRACE_MS = 10_000;
 /** Maximum number of topics that have metrics of their own. The metrics sum up all others, which keeps the scrape small. */
 export const METRIC_TOPICS_MAX = 200;
-/** Maximum number of groups and partitions that have metrics of their own. */
+/** Maximum number of (consumer group, partition) pairs that have metrics of their own. */
 export const METRIC_GROUPS_MAX = 500;
 /** Maximum number of nodes of a cluster: each additional node is one more to replicate to and to wait for. */
 export const CLUSTER_NODES_MAX = 9;
-/** The highest priority of a node. Of the nodes that could lead, the one with the highest priority becomes leader. */
+/** The highest election priority of a node. Of the nodes that could lead, the node with the highest priority becomes leader. */
 export const NODE_PRIORITY_MAX = 1000;
-/** Smallest size of a segment: file names are numbered, and each file costs an open handle or a mapping. */
+/** Smallest size of a segment file in bytes: file names are numbered, and each file costs an open handle or a mapping. */
 export const SEGMENT_BYTES_MIN = 1_048_576;
-/** Largest size of a segment: positions in a segment are 32-bit. */
+/** Largest size of a segment file in bytes: positions in a segment are 32-bit. */
 export const SEGMENT_BYTES_MAX = 1_073_741_824;
 /** Bytes of a log entry beyond the request body in it: entry header, chunk headers, record headers. */
 export const ENTRY_OVERHEAD_BYTES_MAX = 131_072;

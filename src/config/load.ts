@@ -1,6 +1,5 @@
-// Reads the configuration once, at start: flags override environment variables, a TOML file and the defaults, in this
-// order.
-// It reports all problems, not only the first. A loaded configuration never changes.
+// Reads the configuration once, at start. The order of precedence is flags, environment variables, a TOML file, defaults.
+// The loader reports all problems, not only the first. A loaded configuration never changes.
 
 import * as v from "valibot";
 import type { LogFormat, LogLevel } from "../lib/logger.ts";
@@ -15,7 +14,7 @@ import { type ConfigInput, readSources } from "./sources.ts";
 import { type NamedFile, tlsProblems } from "./tls.ts";
 import { KNOWN_TOKEN, SECRET_CHARS_MIN, type Token } from "./tokens.ts";
 
-/** The configuration of a node. Frozen. */
+/** The validated configuration of a node. The object is frozen. */
 export interface Config {
   readonly httpHost: string;
   /** The port for HTTP; 0 selects a free port. */
@@ -24,7 +23,7 @@ export interface Config {
   readonly tokens: readonly Token[];
   /** Whether the publicly known token `dev` is valid. If so, the node serves only requests to loopback names. */
   readonly hasKnownToken: boolean;
-  /** Origins of web pages that may read replies; `*` stands for all. */
+  /** CORS origins of the web pages that may read the node's replies; `*` stands for all. */
   readonly corsOrigins: readonly string[];
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
@@ -49,29 +48,29 @@ export interface Config {
   readonly groupIdleMsMax: number;
   /** How many keys the key-value store can hold. */
   readonly keysMax: number;
-  /** Memory in bytes for keys and values. */
+  /** Memory limit of the key-value store in bytes, for keys and values. */
   readonly keyBytesMax: number;
   readonly createsTopics: boolean;
   /** The highest feature level to which this node lets the log be upgraded. */
   readonly featureLevelMax: number;
   readonly rocket: {
-    /** Mode of topics that are created without a mode. */
+    /** Default mode of new topics: `sealed` (on disk) or `rocket` (in memory). */
     readonly defaultMode: "sealed" | "rocket";
     readonly bytesMax: number;
     readonly partitionBytesMax: number;
   };
-  /** Paths of the certificate chain and its key. */
+  /** Paths of the TLS certificate chain and its private key, for HTTPS. */
   readonly tls: { readonly certPath: string; readonly keyPath: string } | undefined;
   readonly isMetricsOpen: boolean;
   readonly isDocsOpen: boolean;
   readonly docsUrl: string;
   /** Whether the node stops when its standard input is closed. */
   readonly stopsWithInput: boolean;
-  /** Milliseconds for which the event loop may be blocked; 0 for no limit. */
+  /** Maximum milliseconds for which the node's event loop may be blocked; 0 for no limit. */
   readonly stallMsMax: number;
   /** Settings of the cluster. Undefined: a single node without a cluster. */
   readonly cluster: ClusterConfig | undefined;
-  /** The path that `--config` names. */
+  /** Path of the configuration file that `--config` names. */
   readonly filePath: string | undefined;
 }
 
@@ -91,16 +90,16 @@ const MEMORY_BYTES_DEFAULT = 4 * 1024 ** 3;
 /** By default, request bodies in flight may use this fraction of the memory, up to `INFLIGHT_BYTES_MAX`. */
 const INFLIGHT_MEMORY_SHARE = 1 / 16;
 const INFLIGHT_BYTES_MAX = 256 * 1024 ** 2;
-/** The default for the memory of a query process: a quarter of the memory within these limits. */
+/** Bounds of the default memory limit of a query process. Within them, the default is a quarter of the machine's memory. */
 const QUERY_BYTES_MIN = 256 * 1024 ** 2;
 const QUERY_BYTES_MAX = 1024 ** 3;
-/** Memory that is assumed per key when RF_SHARED_ENTRIES is not set. */
+/** Bytes assumed per key of the key-value store, to derive the maximum number of keys when RF_SHARED_ENTRIES is not set. */
 const BYTES_PER_KEY = 256;
 
 /** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/adr/0015-http-threads.md). */
 const PROCESSORS_FOR_THREADS = 4;
 
-/** The number of HTTP threads that `auto` stands for. One processor is left for the log. */
+/** The number of HTTP threads for `RF_HTTP_THREADS=auto`. One processor is left for the main thread, which owns the log. */
 const httpThreadsFor = (processors: number): number =>
   processors < PROCESSORS_FOR_THREADS ? 0 : Math.min(HTTP_THREADS_MAX, processors - 1);
 
@@ -201,7 +200,7 @@ function fileOf(settings: Settings, variable: "RF_TLS_CERT" | "RF_TLS_KEY"): Nam
   return path === undefined ? undefined : { variable, path };
 }
 
-/** Checks settings against each other. */
+/** Finds settings that contradict each other. */
 function contradictions(config: Config, values: Readonly<Record<string, string>>): ConfigProblem[] {
   const problems: ConfigProblem[] = [];
   const problem = (variable: Variable, value: number | string, range: string): void => {
@@ -276,13 +275,13 @@ function problemOf(variable: Variable, value: string, message: string): ConfigPr
   const { range, isSecret = false, isExplained = false } = factsOf(variable);
   return {
     variable,
-    // The message says what is wrong with a secret, but never shows the secret.
+    // The error message says what is wrong with a secret setting, but never shows its value.
     value: isSecret ? "(not shown)" : value,
     range: isExplained ? `${range} (${message})` : range,
   };
 }
 
-/** One notice for all tokens that are short enough to be guessed. */
+/** Returns one notice for all bearer tokens that are short enough to be guessed. */
 function shortTokenNotices(tokens: readonly Token[]): readonly ConfigNotice[] {
   const places = tokens.flatMap(({ secret }, i) =>
     secret.length < SECRET_CHARS_MIN && secret !== KNOWN_TOKEN ? [String(i + 1)] : [],

@@ -1,6 +1,6 @@
-// Reloads what may change while the node runs: certificates, their keys, authorities (CAs), and the tokens in the
-// configuration file.
-// New ones are checked as at a start. If they are invalid, the old ones stay in use.
+// Reloads what may change while the node runs: certificates, their keys, CA certificates, and the tokens in the
+// configuration file. New certificates and tokens are validated as at a start. If they are invalid, the old ones stay in
+// use.
 
 import type { Logger } from "../lib/logger.ts";
 import type { ConfigProblem } from "./findings.ts";
@@ -20,7 +20,7 @@ import { type FileAccess, WatchedFiles } from "./watched-files.ts";
 const DAY_MS = 24 * 3600 * 1000;
 const WARNING_DAYS = 30;
 
-/** The PEM texts of the authorities (only between nodes), a certificate chain and its private key. */
+/** The PEM texts of a certificate chain, its private key, and the CA certificates (only for TLS between nodes). */
 interface TlsTexts {
   readonly ca: string;
   readonly cert: string;
@@ -33,8 +33,8 @@ type WatchedTls = TlsFiles & { readonly cert: NamedFile; readonly key: NamedFile
 type UseTls = (tls: TlsTexts) => boolean | Promise<boolean>;
 
 /**
- * Callbacks that put new certificates and tokens into use. `clientTls` and `peerTls` return false when only a restart can
- * do that, or a promise of this answer.
+ * Callbacks that put reloaded certificates and tokens into use. `clientTls` and `peerTls` return false, directly or as a
+ * promise, when the new certificate needs a restart.
  */
 export interface RenewalUsers {
   readonly clientTls: UseTls;
@@ -73,8 +73,8 @@ export class Renewal {
   }
 
   /**
-   * Checks whether files have changed, which takes some microseconds. @param isAsked An operator has requested the renewal:
-   * the files are complete, and the log must report the outcome.
+   * Checks whether certificate or token files have changed, which takes a few microseconds.
+   * @param isAsked An operator has requested the reload: the files are completely written, and the outcome must be logged.
    */
   look(isAsked = false): void {
     const nowMs = this.#options.now();
@@ -167,7 +167,7 @@ export class Renewal {
     return [new WatchedFiles([config.filePath], input, take)];
   }
 
-  /** Logs the problems found in reloaded files. Returns true when there are none. */
+  /** Logs the problems found in reloaded certificate or configuration files. Returns true when there are none. */
   #isTaken(problems: readonly ConfigProblem[]): boolean {
     for (const problem of problems) this.#options.logger.error("renewal_refused", { ...problem });
     return problems.length === 0;
@@ -179,7 +179,7 @@ const certificatePaths = ({ tls, cluster }: Config): readonly string[] => {
   return [...new Set(paths.filter((path) => path !== undefined))];
 };
 
-/** Returns why the tokens of `next` cannot replace the tokens with which the node was started. */
+/** Returns why the reloaded tokens in `next` need a restart to replace the tokens with which the node was started. */
 function needsRestart(started: Config, next: Config): readonly ConfigProblem[] {
   const problem = (range: string): ConfigProblem[] => [
     { variable: "RF_BEARER_TOKENS", value: "(not shown)", range },

@@ -6,7 +6,7 @@ import { parseAddress } from "./fields.ts";
 import type { ConfigNotice, Findings } from "./findings.ts";
 import { ConfigSchema, VARIABLES, type Variable } from "./schema.ts";
 
-/** The variable that each flag sets. */
+/** The configuration variable that each command-line flag sets. */
 const FLAGS: Readonly<Record<string, Variable>> = {
   "--port": "RF_HTTP_PORT",
   "-p": "RF_HTTP_PORT",
@@ -21,18 +21,18 @@ const IGNORED_FLAGS: Readonly<Record<string, string>> = {
   "--aof": "The log is always written and synced before a reply",
 };
 
-/** The sources of settings. */
+/** The inputs from which the configuration is loaded: flags, environment variables, files and facts about the machine. */
 export interface ConfigInput {
-  /** Flags, without the program's name and command. */
+  /** The command-line flags, without the program's name and the command. */
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Reads a file as text; undefined when the file cannot be read. */
   readonly readFile: (path: string) => string | undefined;
   /** Memory of the machine, or the memory limit of the container. Undefined: not known, and 4 GiB are assumed. */
   readonly memoryBytes?: number;
-  /** Whether log messages go to a terminal. Undefined: they do not. */
+  /** Whether log messages go to a terminal. Undefined counts as false. */
   readonly isTerminal?: boolean;
-  /** Processors that this process may use. Undefined: not known, and one is assumed. */
+  /** Number of processors that this process may use. Undefined: not known, and one is assumed. */
   readonly processors?: number;
   /**
    * Unix time at which certificates must be valid. Undefined: a node may start with an expired certificate and wait for a
@@ -47,11 +47,11 @@ type Values = Partial<Record<string, string>>;
 /** The merged settings from flags, environment and configuration file. */
 export interface Sources extends Findings {
   readonly values: Record<string, string>;
-  /** The path that `--config` names. */
+  /** Path of the configuration file that `--config` names. */
   filePath?: string;
 }
 
-/** Reads all sources. The environment overrides the file, and flags override both. */
+/** Reads the settings from all sources. Environment variables override the configuration file, and flags override both. */
 export function readSources(input: ConfigInput): Sources {
   const found: Sources = { values: {}, notices: [], problems: [] };
   const flags = readFlags(input.argv, found);
@@ -68,7 +68,7 @@ export function readSources(input: ConfigInput): Sources {
   return found;
 }
 
-/** Three variables can set the port. A source that sets one of them overrides all three of the lower-ranking sources. */
+/** Merges the settings of a higher-ranking source. Three variables can set the port: a source that sets one of them overrides all three. */
 function overrule({ values }: Sources, source: Values): void {
   const address = parseAddress(source["RF_HTTP_ADDR"] ?? "");
   if ((source["RF_HTTP_PORT"] ?? source["PORT"] ?? address?.port) !== undefined) {
@@ -90,7 +90,7 @@ function readFlags(argv: readonly string[], found: Sources): Record<string, stri
       const isFlag = name.startsWith("-");
       found.problems.push({
         variable: isFlag ? name : `argument ${i + 1}`,
-        // The value may be a secret: users easily mistake `--tokens=…` for a flag.
+        // Hide the value of an unknown flag, which may be a secret: users easily assume that a flag like `--tokens=…` exists.
         value: "(not shown)",
         range: `a flag: ${known.join(", ")}${isFlag ? `; the nearest is ${nearestOf(name, known)}` : ""}`,
       });
@@ -143,7 +143,7 @@ function readEnvironment(env: ConfigInput["env"], found: Sources): Values {
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined) continue;
     if (name in ConfigSchema.entries) {
-      // Shells and compose files use an empty variable for "not set".
+      // Ignore empty environment variables: shells and compose files use them for "not set".
       if (value !== "") values[name] = value;
     } else if (name.startsWith("RF_")) {
       found.notices.push(unknown(name, name, "environment"));

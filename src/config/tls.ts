@@ -1,12 +1,12 @@
-// Checks the files of TLS certificates and keys together with the configuration, so that an error names the variable.
-// An error of the listening socket would not say which file is wrong.
+// Validates TLS certificate and key files while the configuration is loaded, so that an error names the setting. An error
+// of the listening socket would not say which file is wrong.
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import type { ConfigProblem } from "./findings.ts";
 import type { Variable } from "./schema.ts";
 
-/** A file whose path a variable sets. */
+/** The path of a TLS file, and the configuration variable that sets the path. */
 export interface NamedFile {
   readonly variable: Variable;
   readonly path: string;
@@ -20,7 +20,7 @@ export interface TlsFiles {
 }
 
 /**
- * Returns every problem of the files.
+ * Returns every problem of the TLS certificate, key and CA files.
  * @param nowMs Unix time at which the certificates must be valid; undefined: expired certificates are accepted.
  */
 export function tlsProblems(
@@ -58,7 +58,7 @@ export function tlsProblems(
   return [
     ...problems,
     ...notValid(cert, certificate ? [certificate] : [], nowMs),
-    // While an authority is being replaced, its file also contains the old one, which may have expired.
+    // While a CA is being rotated, the CA file also contains the old certificate, which may have expired.
     ...notValid(ca, authorities, nowMs),
   ];
 }
@@ -77,7 +77,7 @@ function notValid(
   return [{ variable: file.variable, value: file.path, range }];
 }
 
-/** Finds files that can be parsed but that TLS cannot use, for example because of an unsupported curve. */
+/** Finds certificate and key files that can be parsed but that TLS cannot use, for example because of an unsupported curve. */
 function unusable(
   readFile: (path: string) => string | undefined,
   cert: NamedFile,
@@ -97,11 +97,11 @@ function unusable(
 /** The expiry time of a file with certificates. */
 export interface CertificateExpiry {
   readonly path: string;
-  /** Unix time in milliseconds at which the first of its certificates expires. */
+  /** Unix time in milliseconds at which the first certificate in the file expires. */
   readonly endsMs: number;
 }
 
-/** Reads the expiry times from the files as they are now: they may have been renewed. Unreadable files are skipped. */
+/** Reads the expiry times from the current certificate files, which may have been renewed. Unreadable files are skipped. */
 export const expiriesOf = (
   paths: readonly string[],
   readFile: (path: string) => string | undefined,
@@ -119,11 +119,11 @@ export const expiriesOf = (
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs;
 
-/** Parses all certificates of a PEM text; the first is the owner's. Throws when one is invalid, or when there is none. */
+/** Parses all certificates of a PEM text; the first is the leaf certificate. Throws when one is invalid, or when there is none. */
 export const certificatesIn = (text: string): readonly X509Certificate[] =>
   (text.match(CERTIFICATE) ?? [text]).map((one) => new X509Certificate(one));
 
-/** OpenSSL puts the reason last: `error:0900006e:PEM routines:OPENSSL_internal:NO_START_LINE`. */
+/** Extracts the reason from an OpenSSL error, where it comes last: `error:0900006e:PEM routines:OPENSSL_internal:NO_START_LINE`. */
 const whyOf = (error: unknown): string => {
   const message = error instanceof Error ? error.message : String(error);
   return message.split(":").at(-1) ?? message;

@@ -14,7 +14,7 @@ export interface RateLimit {
   readonly perDay: number;
 }
 
-/** One configured token. */
+/** One bearer token from the configuration, with its permissions and rate limit. */
 export interface Token {
   readonly secret: string;
   readonly access: Access;
@@ -42,10 +42,10 @@ const RATE_NUMBERS = 3;
 const SECRET = /^[\x21-\x7e]+$/;
 const NUMBER = /^\d+(\.\d+)?$/;
 
-/** Parses a number of a rate limit. A number that is too large is capped, not refused. */
+/** Parses one number of a token's rate limit. A number that is too large is capped, not refused. */
 const capped = (text: string): number => Math.min(Number(text), Number.MAX_SAFE_INTEGER);
 
-/** One token as it is written in the list, with the numbers that belong to it. */
+/** One token as it is written in `RF_BEARER_TOKENS`, with the numbers of its rate limit. */
 interface Written {
   readonly words: readonly string[];
   readonly numbers: readonly string[];
@@ -68,15 +68,15 @@ export function parseTokens(text: string): Result<readonly Token[], string> {
   return succeed(tokens);
 }
 
-/** Splits the list into tokens. `:` separates both tokens and the numbers of a rate limit. */
+/** Splits `RF_BEARER_TOKENS` into tokens. `:` separates both tokens and the numbers of a rate limit. */
 function parts(text: string): readonly Written[] {
   const written: { words: string[]; numbers: string[] }[] = [];
   for (const group of text.split(",")) {
     let last: (typeof written)[number] | undefined;
     for (const piece of group.split(":")) {
       const words = piece.trim().split("@");
-      // Digits after a scope or a rate limit belong to the limit. As a token of their own they would give full access to
-      // anyone who guesses them.
+      // Digits after a token's scope or rate limit belong to the rate limit. If they were read as a separate token, they
+      // would give full access to anyone who guesses them.
       if (last !== undefined && last.words.length > 1 && NUMBER.test(piece.trim())) {
         last.numbers.push(piece.trim());
         continue;

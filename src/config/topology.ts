@@ -7,10 +7,10 @@ import { CLUSTER_NODES_MAX, NODE_PRIORITY_MAX } from "./limits.ts";
 /** A cluster member, as listed in `RF_HA_NODES`. */
 export interface ClusterNode {
   readonly nodeId: string;
-  /** A host name or an IP address; IPv6 without brackets. */
+  /** The host name or IP address of a cluster member; IPv6 without brackets. */
   readonly host: string;
   readonly port: number;
-  /** Of the nodes that could lead, the one with the highest priority becomes leader. */
+  /** Election priority: of the nodes that could lead, the node with the highest priority becomes leader. */
   readonly priority: number;
 }
 
@@ -51,5 +51,5 @@ export function parseNodes(text: string): Result<readonly ClusterNode[], string>
     : succeed(nodes);
 }
 
-/** The form of `NODE_ID`, in words. */
+/** The valid form of a node id (`NODE_ID`) in words, for error messages. */
 export const NODE_ID_RANGE = "1 to 120 of A-Z a-z 0-9 . _ -";

@@ -1,9 +1,9 @@
-// Files that are read again when they change while the node runs. Changed files are read once they are completely written.
+// Watches files, and reloads them when they change while the node runs. A changed file is read once it is completely written.
 
 /** Milliseconds until watched files that were rejected as invalid are read and reported again. */
 const AGAIN_MS = 60_000;
 
-/** Access to the file system. */
+/** The file system functions that the watcher of certificate and configuration files needs. */
 export interface FileAccess {
   /** The text of a file; undefined when it cannot be read. */
   readonly readFile: (path: string) => string | undefined;
@@ -14,7 +14,7 @@ export interface FileAccess {
 /** Reads a file only once per reload, so that the content that was validated is also the content that is used. */
 type Read = (path: string) => string | undefined;
 
-/** Files that belong together, such as a certificate and its key. */
+/** Watches files that must be reloaded together, such as a certificate and its key. */
 export class WatchedFiles {
   readonly #paths: readonly string[];
   readonly #access: FileAccess;
@@ -23,7 +23,7 @@ export class WatchedFiles {
   #seen: string;
   #againMs = 0;
 
-  /** @param take Puts the files into use. Returns false when it refuses them: they are then tried again later. */
+  /** @param take Puts the changed files into use. Returns false when it rejects them: the reload is then retried later. */
   constructor(paths: readonly string[], access: FileAccess, take: (read: Read) => boolean) {
     this.#paths = paths;
     this.#access = access;
@@ -33,8 +33,8 @@ export class WatchedFiles {
   }
 
   /**
-   * Checks whether the files have changed. Uses them once two checks in a row find the same state.
-   * @param isAsked The files are known to be complete: use them at once.
+   * Checks whether the watched files have changed. Reloads them once two checks in a row find the same version of the files.
+   * @param isAsked The files are known to be completely written: reload them at once.
    * @returns whether the files differ from those in use.
    */
   look(nowMs: number, isAsked: boolean): boolean {

@@ -3,5 +3,5 @@
 
 import { readAssets } from "../lib/read-assets.ts" with { type: "macro" };
 
-/** The files of the page by path. `/` is the HTML page. */
+/** The files of the web console, by URL path. `/` is the HTML page. */
 export const CONSOLE = readAssets("lib/page", "console/page");

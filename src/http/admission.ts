@@ -14,7 +14,7 @@ const EMPTY = new Uint8Array(0);
 export interface Sharing {
   /** Bytes of request bodies that all other threads hold. */
   others(): number;
-  /** Tells the other threads how many bytes this one holds. */
+  /** Tells the other threads how many bytes of request bodies this thread holds. */
   changed(bytes: number): void;
 }
 
@@ -32,7 +32,7 @@ export class Admission {
     this.#sharing = sharing;
   }
 
-  /** Reserves memory for `bytes`. Returns false when the limit is reached. */
+  /** Reserves memory for `bytes` of a request body. Returns false when the memory limit is reached. */
   reserve(bytes: number): boolean {
     const others = this.#sharing?.others() ?? 0;
     if (others + this.bytes + bytes > this.bytesMax) return false;
@@ -41,7 +41,7 @@ export class Admission {
     return true;
   }
 
-  /** Releases reserved memory. */
+  /** Releases memory that was reserved for a request body. */
   release(bytes: number): void {
     this.bytes -= bytes;
     assert(this.bytes >= 0, `Bytes in flight must never be below 0, not ${this.bytes}`);
@@ -49,9 +49,10 @@ export class Admission {
   }
 
   /**
-   * Asks a client for the body of its request, if it waits for that. Bun 1.4.5 does this for `Expect: 100-continue`, but not for
-   * `100-Continue`, as Java's `HttpClient` writes it: the client would wait for ever. That client is recognised by its name,
-   * because the answer has another form in HTTP/2, which it does not use without TLS.
+   * Sends `100 Continue` to a client that waits for it before it sends the request body. Bun 1.4.5 does this for `Expect:
+   * 100-continue`, but not for `100-Continue`, as Java's `HttpClient` writes it: the client would wait for ever. Only that
+   * client, recognised by its `User-Agent`, is answered here: the answer has another form in HTTP/2, which Java does not
+   * use without TLS.
    */
   askForBody(request: Request): void {
     const { headers } = request;
@@ -80,28 +81,28 @@ export const tooLarge = (what: string, gotBytes: number, bytesMax: number): Refu
     got_bytes: gotBytes,
   });
 
-/** The refusal of a body that did not arrive in time. Nothing of it was stored, so the client can retry safely. */
+/** The refusal of a request body that did not arrive in time. Nothing of it was stored, so the client can retry safely. */
 export const bodyTooSlow = (): Refusal =>
   refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {
     outcome: "not_written",
   });
 
-/** The refusal of a body whose client disconnected before the end. */
+/** The refusal of a request whose client disconnected before it had sent the whole body. */
 export const bodyCutOff = (): Refusal => refuse("invalid_parameter", "Request body ended early");
 
-/** The declared length of a body; -1 when there is none. The server has already refused invalid numbers. */
+/** Parses the `Content-Length` of a request; -1 when there is none. The server has already refused invalid numbers. */
 export function declaredLength(header: string | null): number {
   const length = header === null ? -1 : Number(header);
   return length >= 0 ? length : -1;
 }
 
-/** A complete body and its reserved memory, which the reader must release. */
+/** A complete request body and its reserved memory, which the caller must release. */
 export interface HeldBody {
   readonly bytes: Uint8Array;
   readonly reserved: number;
 }
 
-/** The chunks of a body. The memory of each chunk is reserved before it is kept. */
+/** Collects the chunks of a request body. The memory of each chunk is reserved before the chunk is kept. */
 class CountedPieces {
   readonly #admission: Admission;
   readonly #bytesMax: number;
@@ -113,7 +114,7 @@ class CountedPieces {
     this.#bytesMax = bytesMax;
   }
 
-  /** Adds a chunk, or returns the reason why it cannot. */
+  /** Adds a chunk to the request body, or returns the reason for refusing the request. */
   readonly add = (piece: Uint8Array): Refusal | undefined => {
     const bytes = this.#bytes + piece.length;
     if (bytes > this.#bytesMax) return tooLarge("Request body", bytes, this.#bytesMax);
@@ -123,7 +124,7 @@ class CountedPieces {
     return undefined;
   };
 
-  /** Releases the reserved memory. */
+  /** Releases the memory that was reserved for the chunks of the request body. */
   drop(): void {
     this.#admission.release(this.#bytes);
   }
@@ -134,7 +135,7 @@ class CountedPieces {
   }
 }
 
-/** Reads a body in chunks and reserves memory for each. Then decompresses it within the same limits. */
+/** Reads a request body in chunks and reserves memory for each. Then decompresses the body within the same limits. */
 export async function readPieces(
   request: Request,
   admission: Admission,
@@ -167,7 +168,7 @@ async function receive(
       const refusal = pieces.add(value);
       if (refusal === undefined) continue;
       pieces.drop();
-      // The server discards what the client still sends; it uses no more memory here.
+      // Cancel the request body: the server discards what the client still sends, so the body uses no more memory.
       reader.cancel().catch(() => undefined);
       return fail(refusal);
     }
@@ -200,7 +201,7 @@ export async function readBody(
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
-  // The size of a compressed body is known only after decompression.
+  // The size of a compressed request body is known only after decompression.
   const declared = packing.value === undefined ? length : -1;
   if (declared >= 0 && !admission.reserve(declared)) return fail(admission.overloaded());
   admission.askForBody(request);
@@ -221,7 +222,7 @@ export async function readBody(
     return fail(bodyCutOff());
   } finally {
     cancel();
-    // The body may still arrive. Its memory is released when it does, or when the connection ends.
+    // After the timeout, the request body may still arrive. Its memory is released when it does, or when the connection ends.
     if (isLate) releaseLater(reading, admission, declared);
   }
 }

@@ -3,7 +3,7 @@
 
 import { limits } from "../config/mod.ts";
 
-/** Calls functions after a delay, at most one tick late. */
+/** A coarse shared timer: calls functions after a delay, at most one timer tick late. */
 export class Alarms {
   readonly #due = new Map<number, Set<() => void>>();
   readonly #sweepers = new Set<() => boolean>();
@@ -17,7 +17,7 @@ export class Alarms {
   after(delayMs: number, ring: () => void): () => void {
     this.#start();
     const tick = Math.ceil((performance.now() + delayMs) / limits.ALARM_TICK_MS);
-    // A new function per call: the same `ring` may be registered twice in one tick.
+    // Wrap the callback in a new function: the same `ring` may be registered twice for one timer tick.
     const alarm = () => ring();
     const bucket = this.#due.get(tick) ?? new Set();
     bucket.add(alarm);
@@ -27,7 +27,7 @@ export class Alarms {
     };
   }
 
-  /** Calls `sweep` every tick until it returns false. */
+  /** Calls `sweep` at every timer tick until it returns false. */
   everyTick(sweep: () => boolean): void {
     this.#sweepers.add(sweep);
     this.#start();
@@ -50,7 +50,7 @@ export class Alarms {
 
   #ring(): void {
     const now = Math.floor(performance.now() / limits.ALARM_TICK_MS);
-    // If the event loop was blocked, several ticks are due now: handle them in order.
+    // If the event loop was blocked, several timer ticks are due now: handle them in order.
     for (let tick = this.#lastTick + 1; tick <= now; tick++) {
       const bucket = this.#due.get(tick);
       if (bucket === undefined) continue;

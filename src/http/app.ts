@@ -28,7 +28,7 @@ class RouteTable {
     }));
   }
 
-  /** The paths in the table that match a request path. */
+  /** Returns the route paths that match the path of a request. */
   at(pathname: string): readonly Place[] {
     const segments = segmentsOf(pathname);
     return this.#places.filter(
@@ -44,14 +44,14 @@ class RouteTable {
 
 const segmentsOf = (pathname: string): readonly string[] => pathname.replace(/\/$/, "").split("/");
 
-/** The methods that these paths support, as the value of an `Allow` header. */
+/** The HTTP methods that the given route paths support, as the value of an `Allow` header. */
 function allowed(places: readonly Place[]): string {
   const methods = new Set(places.flatMap(({ routes }) => [...routes.keys()]));
   if (methods.has("GET")) methods.add("HEAD");
   return [...methods.add("OPTIONS")].sort().join(", ");
 }
 
-/** The parameters of a path. Invalid percent-encoded UTF-8 becomes the replacement character, as in Bun's router. */
+/** Extracts the parameters of a request path. Invalid percent-encoded UTF-8 becomes the replacement character, as in Bun's router. */
 function paramsOf({ segments }: Place, pathname: string): Params {
   const parts = segmentsOf(pathname);
   const named = segments.flatMap((segment, i) =>
@@ -63,7 +63,7 @@ function paramsOf({ segments }: Place, pathname: string): Params {
 /** Paths that accept any `Host` header: load balancers request them by IP address, and the replies contain no stored data. */
 const PATHS_FOR_ANY_HOST = ["/health", "/ready"];
 
-/** Creates the app with every route, and a handler for all other requests. */
+/** Creates the Elysia app with every HTTP route, and a handler for all other requests. */
 export function createApp(services: HttpServices, routes: readonly Route[]) {
   // Elysia parses the source of handlers to find out what they use. Handlers that use only `request` and `params` avoid
   // that work.
@@ -96,7 +96,7 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
     const startedNs = stats.begin();
     const pathname = pathOf(request.url);
     const places = table.at(pathname);
-    // Routers do not match a path with an empty parameter. Its route gives the best error message for it.
+    // Routers do not match a path with an empty parameter. Call the intended route anyway, because it gives the best error message.
     const method = request.method === "HEAD" ? "GET" : request.method;
     const place = places.find(({ routes }) => routes.has(method));
     const route = place?.routes.get(method);
@@ -132,7 +132,10 @@ function readable(params: Readonly<Record<string, string | null>>): Params {
   return params as Params;
 }
 
-/** Without a token, a client cannot find out which paths exist. The supported methods of a known path are public. */
+/**
+ * Checks the token of a request that no route handled: without a token, a client must not find out which paths exist. The
+ * supported methods of a known path are public.
+ */
 function refusalOfPlaces(
   services: HttpServices,
   places: readonly Place[],

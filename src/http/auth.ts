@@ -8,14 +8,14 @@ import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts
 
 const RANK: Record<Access, number> = { read: 0, write: 1, full: 2 };
 
-/** The permissions of one token. */
+/** The permissions of one bearer token. */
 export class Grant {
   readonly #rank: number;
   readonly #scope: Token["scope"];
   /** The token's rate limiter. Undefined: no rate limit, so the clock is not read. */
   readonly limiter: RateLimiter | undefined;
 
-  /** @param limiter A rate limiter to share. Undefined: a new one is created if the token has a rate limit. */
+  /** @param limiter A rate limiter to share with another token. Undefined: a new limiter is created if the token has a rate limit. */
   constructor(token: Pick<Token, "access" | "scope" | "rate">, limiter?: RateLimiter) {
     this.#rank = RANK[token.access];
     this.#scope = token.scope;
@@ -32,7 +32,7 @@ export class Grant {
     return this.covers(wanted.prefix) && (isExact || !own.isExact) ? wanted : undefined;
   }
 
-  /** Whether the token permits this kind of request at all. */
+  /** Whether the token's access level (read, write or full) is at least `access`. */
   allows(access: Access): boolean {
     return this.#rank >= RANK[access];
   }
@@ -73,12 +73,12 @@ export class RateLimiter {
   }
 
   get #capacity(): number {
-    // Without a configured burst the bucket must still hold one request, or none would ever pass.
+    // Without a configured burst, the rate limiter's bucket must still hold one request, or no request would ever pass.
     return Math.max(1, this.#rate.burst === 0 ? this.#rate.perSecond : this.#rate.burst);
   }
 
   /**
-   * Counts one request.
+   * Counts one request against the rate limit.
    * @returns 0 when the request may pass, else the seconds until it may.
    */
   take(nowMs: number): number {
@@ -91,7 +91,7 @@ export class RateLimiter {
     if (perDay > 0 && this.#usedToday >= perDay)
       return Math.ceil(((day + 1) * DAY_MS - nowMs) / 1000);
     if (perSecond > 0) {
-      // If the clock goes back, the bucket is not refilled.
+      // If the clock goes back, the rate limiter's bucket is not refilled.
       const elapsedMs = Math.max(0, nowMs - this.#filledAtMs);
       this.#tokens = Math.min(this.#capacity, this.#tokens + (elapsedMs * perSecond) / 1000);
       this.#filledAtMs = nowMs;
@@ -105,7 +105,7 @@ export class RateLimiter {
 
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest();
 
-/** Compares two texts in a time that depends only on the length of the second one. */
+/** Compares two texts in a time that depends only on the length of the second text, to prevent timing attacks. */
 function isSameText(left: string, right: string): boolean {
   let difference = left.length ^ right.length;
   for (let i = 0; i < right.length; i++) difference |= left.charCodeAt(i) ^ right.charCodeAt(i);
@@ -118,23 +118,21 @@ interface KnownHeader {
   readonly grant: Grant;
 }
 
-/** Stores all tokens. No other code compares tokens. */
+/** Authenticates requests against the node's bearer tokens. No other code compares tokens. */
 export class Authority {
-  /**
-   * The known headers by a hash with a secret seed: one look-up per request, whose timing reveals nothing about the tokens.
-   */
+  /** The valid `Authorization` headers by a hash with a secret seed: one look-up per request, whose timing reveals nothing about the tokens. */
   readonly #byHash = new Map<number, KnownHeader>();
   readonly #digests: { readonly digest: Buffer; readonly grant: Grant }[] = [];
   /** The permissions of each token, keyed by the token together with its scope and rate limit. */
   readonly #grants = new Map<string, Grant>();
-  /** Whether some tokens have a rate limit. */
+  /** Whether any configured token has a rate limit. */
   readonly hasLimits: boolean;
   readonly #seed = crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
   readonly #tokens: readonly Token[];
-  /** Signed tokens that were verified before. */
+  /** Cache of the signed short-lived tokens that were already verified. */
   readonly #signed = new Map<string, { readonly grant: Grant; readonly expiresMs: number }>();
 
-  /** @param former The tokens before a reload. An unchanged token keeps the state of its rate limiter. */
+  /** @param former The tokens before a configuration reload. An unchanged token keeps the state of its rate limiter. */
   constructor(tokens: readonly Token[], former?: Authority) {
     this.#tokens = tokens;
     const grants = former === undefined ? undefined : former.#grants;
@@ -144,7 +142,7 @@ export class Authority {
       const grant = grants?.get(name) ?? new Grant(token);
       this.#grants.set(name, grant);
       const header = `Bearer ${token.secret}`;
-      // If two headers have the same hash, the second one is found by the slower comparison.
+      // If two `Authorization` headers have the same hash, the second is found by the slower comparison with every token.
       const hash = this.#hash(header);
       if (!this.#byHash.has(hash)) this.#byHash.set(hash, { header, grant });
       this.#digests.push({ digest: digest(token.secret), grant });
@@ -170,13 +168,13 @@ export class Authority {
     return match === null ? undefined : found;
   }
 
-  /** Signs a short-lived token for a client with one of the configured tokens. */
+  /** Issues a short-lived token, signed with the configured token that the client has used. Undefined if there is no such token. */
   sign(client: Grant, grant: SignedGrant): string | undefined {
     const by = this.#tokens.find((token) => this.#grants.get(JSON.stringify(token)) === client);
     return by && signToken(grant, by.secret);
   }
 
-  /** Returns the permissions of a short-lived token; undefined when it is not one, or has expired. */
+  /** Returns the permissions of a signed short-lived token; undefined when the text is not such a token, or the token has expired. */
   signedGrant(text: string): Grant | undefined {
     const known = this.#signed.get(text);
     if (known !== undefined && known.expiresMs > Date.now()) return known.grant;
@@ -196,7 +194,7 @@ export class Authority {
     return grant;
   }
 
-  /** FNV-1a with the secret seed. Bun's own hash functions take 250 ns longer, because they are native calls. */
+  /** Hashes an `Authorization` header with FNV-1a and a secret seed. Bun's own hash functions take 250 ns longer: they are native calls. */
   #hash(header: string): number {
     let hash = this.#seed | 0;
     for (let i = 0; i < header.length; i++)
@@ -228,7 +226,7 @@ export function topicRefusal(grant: Grant | undefined, topic: string): Refusal |
   return refuse("forbidden", `Token does not cover the topic ${topic}`);
 }
 
-/** Checks a token against the namespace of a request; undefined when the request may pass. */
+/** Checks a token against the key-value namespace of a request; undefined when the request may pass. */
 export function namespaceRefusal(grant: Grant | undefined, namespace: string): Refusal | undefined {
   if (grant === undefined || grant.covers(namespace)) return undefined;
   return refuse("forbidden", `Token does not cover the namespace ${namespace}`);

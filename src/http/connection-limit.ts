@@ -1,14 +1,14 @@
-// Limits the number of connections. Beyond the limit new connections wait in the kernel until others close. They cost this
-// process nothing, and existing connections are served as usual.
+// Limits the number of client connections. Beyond the limit, new connections wait in the kernel's listen backlog until
+// others close. Waiting connections cost this process nothing, and existing connections are served as usual.
 
 import { limits } from "../config/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 
-/** Counting connections may take at most 1/100 of the time: on old kernels it requires listing all file descriptors. */
+/** Counting the open connections may take at most 1/100 of the thread's time: on old kernels it requires listing all file descriptors. */
 const LOOK_COST_FACTOR = 100;
 /** The node logs a warning at start if it can accept fewer connections than this. */
 const FEW_CONNECTIONS = 1000;
-/** Milliseconds between two equal log messages. */
+/** Minimum milliseconds between two log warnings about the connection limit. */
 const SAY_INTERVAL_MS = 10_000;
 
 /** The listening socket of the server, as the operating system knows it. */
@@ -19,19 +19,19 @@ export interface ListenerPort {
   readonly isAccepting: boolean;
   /** Number of times that the process ran out of file descriptors and closed the connections in the listen backlog. */
   readonly shortages: number;
-  /** Number of open connections, accurate to a few dozen. */
+  /** Number of open client connections, accurate to a few dozen. */
   connections(): number;
   /** Starts or stops accepting connections. New connections wait in the kernel meanwhile. Returns whether that succeeded. */
   setAccepting(isAccepting: boolean): boolean;
-  /** Tells the client at an address and port to send the body of its request. */
+  /** Sends `100 Continue` to the client at an address and port, so that the client sends its request body. */
   sendContinue(address: string, port: number): void;
-  /** Lets this process open more sockets on the port. Returns whether that succeeded. */
+  /** Lets this process open more listening sockets on the same port. Returns whether that succeeded. */
   share(): boolean;
-  /** Sends all new connections to the sockets that were opened since the last call. Returns whether that succeeded. */
+  /** Steers all new connections to the listening sockets that were opened since the last call. Returns whether that succeeded. */
   preferNew(): boolean;
 }
 
-/** Counts the connections regularly, and stops or starts accepting new ones. */
+/** Enforces the connection limit: counts the open client connections regularly, and stops or resumes accepting new connections. */
 export class ConnectionLimit {
   readonly connectionsMax: number;
   readonly #listener: ListenerPort;
@@ -55,12 +55,12 @@ export class ConnectionLimit {
       });
   }
 
-  /** Approximate number of open connections. */
+  /** Approximate number of open client connections. */
   get connections(): number {
     return this.#listener.connections();
   }
 
-  /** Counts the connections and enforces the limit. Must be called every `CONNECTION_LOOK_MS`. */
+  /** Counts the open client connections and enforces their limit. Must be called every `CONNECTION_LOOK_MS`. */
   look(): void {
     const startedMs = this.#now();
     if (startedMs < this.#nextLookMs) return;

@@ -2,10 +2,10 @@
 // another origin.
 
 const EXPOSED = "ayder-log-id, location, retry-after";
-/** Seconds for which a browser remembers what a preflight request has allowed. */
+/** Seconds for which a browser caches the result of a CORS preflight request. */
 const REMEMBERED_S = 600;
 
-/** Adds the headers that permit the page of a request to read the reply, if its origin is configured. */
+/** Adds CORS headers to a reply if the request's origin is configured, so that the requesting web page may read the reply. */
 export function withCors<Reply extends Response | Promise<Response>>(
   origins: readonly string[],
   request: Request,

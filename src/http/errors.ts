@@ -7,9 +7,9 @@ import { targetOf } from "./target.ts";
 /** The HTTP status, default message and documentation link of an error code. */
 export interface ErrorFacts {
   readonly status: number;
-  /** The message when the refusal has none of its own. */
+  /** The default error message, used when a refusal has no message of its own. */
   readonly message: string;
-  /** Page and heading, relative to the base URL of the docs. */
+  /** The documentation page and heading that explain the error, relative to the base URL of the docs. */
   readonly docs: string;
 }
 
@@ -20,7 +20,7 @@ const TABLE: Readonly<
 > = {
   invalid_json: facts(400, "Request body must be a JSON object"),
   missing_fields: facts(400, "Required fields are missing"),
-  // The published API example has this link, so it must not point to the list of errors.
+  // The published API example of this error shows this documentation link, so the link must not point to the list of errors.
   missing_topic: facts(400, "Topic name is required", "api/produce"),
   missing_source: facts(400, "Source is required"),
   missing_join_keys: facts(400, "Join keys are required"),
@@ -71,7 +71,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorFacts>> = Object.freeze(
   ) as Record<ErrorCode, ErrorFacts>,
 );
 
-/** Creates the replies for refused requests. */
+/** Creates the HTTP error replies for refused requests. */
 export class ErrorReplies {
   readonly #docsUrl: string;
   readonly #redirectStatus: 307 | 308 | "never";
@@ -101,7 +101,7 @@ export class ErrorReplies {
     };
     if (refusal.code === "redirect_to_leader") {
       const { leader_url: leaderUrl } = refusal.fields ?? {};
-      // Without the address of the leader, the client would be redirected to this node again and again.
+      // Do not redirect when the leader's address is unknown: the client would be sent to this node again and again.
       if (typeof leaderUrl !== "string" || leaderUrl === "") return this.reply(LEADER_UNKNOWN);
       if (this.#redirectStatus === "never") return this.reply(LEADER_CHANGED);
       return this.#redirect(
@@ -142,14 +142,14 @@ const LEADER_CHANGED: Refusal = {
 /** Maximum length of an error message in characters. A message can quote a very long name from the request. */
 const MESSAGE_CHARS_MAX = 1000;
 
-/** Leaves out the middle of a message that is too long: the reason is usually at its start, and the position at its end. */
+/** Cuts the middle out of an error message that is too long: the reason is usually at its start, and the position at its end. */
 function shortened(message: string): string {
   if (message.length <= MESSAGE_CHARS_MAX) return message;
   const half = MESSAGE_CHARS_MAX / 2;
   return `${message.slice(0, half).toWellFormed()}…${message.slice(-half).toWellFormed()}`;
 }
 
-/** The message of a refusal that has none of its own. */
+/** Returns the default error message for a refusal that has no message of its own. */
 function defaultMessage(code: ErrorCode, request: Request | undefined): string {
   if (code !== "unauthorized" || request === undefined) return ERRORS[code].message;
   return request.headers.has("authorization")

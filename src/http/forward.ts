@@ -25,11 +25,11 @@ import { streamedReply } from "./streamed-reply.ts";
 import { targetOf } from "./target.ts";
 import { notConfirmed } from "./write-deadlines.ts";
 
-/** The header that names the node that forwarded a request. */
+/** The HTTP header that names the follower that has forwarded a request to the leader. */
 const FORWARDED_BY = "ayder-forwarded-by";
-/** Headers that are not forwarded: hop-by-hop headers, and those that the HTTP client sets itself. */
+/** Headers that are not forwarded to the leader: hop-by-hop headers, and those that the HTTP client sets itself. */
 const OWN_HEADERS = ["connection", "expect", "host", "keep-alive", "te", "upgrade"];
-/** A lease request has its wait time in the body, not in the URL, so it gets the longest long-poll timeout. */
+/** A work queue's lease request has its wait time in the body, not in the URL, so it is forwarded with the longest long-poll timeout. */
 const LEASE_PATH = "/broker/lease";
 /** Milliseconds added to the timeout of a forwarded request, to allow for the connection to the leader. */
 const GRACE_MS = 5000;
@@ -48,9 +48,9 @@ const NOT_CONNECTED = new Set([
 const NOT_REACHED = refuse("not_leader", "The leader cannot be reached at the moment");
 const READ_FAILED = refuse("not_ready", "The leader did not answer");
 
-/** Sends requests to the leader. */
+/** Forwards HTTP requests from a follower to the leader, and relays the replies. */
 export class Forwarder {
-  /** Number of forwarded requests by outcome. */
+  /** Number of requests forwarded to the leader, by outcome. */
   readonly counts = { answered: 0, unreachable: 0, unknown: 0 };
   readonly #nodeId: string;
   readonly #caPath: string | undefined;
@@ -82,14 +82,14 @@ export class Forwarder {
     this.#logger = options.logger;
   }
 
-  /** Remembers a body that has been read, for as long as its request exists. */
+  /** Keeps a request body that was already read for as long as the request exists, so that it can still be forwarded to the leader. */
   keep(request: Request, body: Uint8Array): void {
     this.#bodies.set(request, body);
   }
 
   /**
-   * Sends a refused request to the leader if the leader can answer it.
-   * @returns undefined if the refusal has another reason, or if the body is gone.
+   * Forwards a request that this node has refused to the leader, if the leader can answer it.
+   * @returns undefined if the refusal has another reason, or if the request body is no longer available.
    */
   send(refusal: Refusal, request: Request): Promise<Response> | undefined {
     const { leader_url: leaderUrl } = refusal.fields ?? {};
@@ -162,7 +162,7 @@ export class Forwarder {
   }
 }
 
-/** Sends a request with its body. Resolves with the headers of the reply; rejects when the connection ends before. */
+/** Sends an HTTP request to the leader. Resolves with the headers of the reply; rejects when the connection ends before they arrive. */
 function exchange(
   url: string,
   options: RequestOptions,

@@ -1,4 +1,4 @@
-// Shows consumer groups: their committed offsets, and how far they are behind, in records and in time.
+// Describes consumer groups for HTTP replies: their committed offsets, and their lag in records and in time.
 
 import type { BrokerApi, TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -6,7 +6,7 @@ import { encodeText } from "../lib/bytes.ts";
 import { timeAt } from "./record-times.ts";
 import type { HttpServices } from "./services.ts";
 
-/** The committed offset of one group in one partition, as replies show it. */
+/** The committed offset of one consumer group in one partition, as HTTP replies show it. */
 interface ShownOffset {
   readonly group: string;
   readonly partition: number;
@@ -18,7 +18,7 @@ const shownOffset = (committedOffset: number): number | null =>
   committedOffset < 0 ? null : committedOffset;
 
 /**
- * Lists committed offsets in byte order of the groups' names, after `after`. A page always has all partitions of a group, so it
+ * Lists a topic's committed offsets in byte order of the consumer groups' names, after `after`. A page always has all partitions of a group, so it
  * can be a little longer than `limit`.
  * @returns `nextAfter` is the start of the next page; null after the last page.
  */
@@ -43,7 +43,7 @@ export function groupsOf(
   return { groups, nextAfter: null };
 }
 
-/** Number of records that a group has not committed. Deleted records do not count. */
+/** The lag of a consumer group: the number of records that it has not committed. Deleted records do not count. */
 const lagOf = (
   { startOffset, nextOffset }: { readonly startOffset: number; readonly nextOffset: number },
   committedOffset: number,
@@ -58,7 +58,7 @@ interface ShownGroup {
   readonly partitions: readonly object[];
 }
 
-/** Describes a group in every partition of its topic. Reads the oldest record of each partition where the group is behind. */
+/** Describes a consumer group in every partition of its topic. Reads the oldest uncommitted record of each partition with lag. */
 export async function showGroup(
   services: HttpServices,
   topic: TopicView,
@@ -89,7 +89,7 @@ export async function showGroup(
   };
 }
 
-/** A work queue in the list of groups. */
+/** A work queue, as the HTTP listing of consumer groups shows it. */
 interface ShownQueue {
   readonly topic: string;
   readonly group: string;
@@ -115,7 +115,7 @@ const inByteOrder = (left: string, right: string): number =>
 interface ListedGroup {
   readonly topic: TopicView;
   readonly group: string;
-  /** Set for a work queue: the number of its messages. */
+  /** Set if the group is a work queue: the number of its unread and unsettled messages. */
   readonly queueLag?: number;
 }
 
@@ -129,7 +129,7 @@ function* groupsAfter(
     .filter(({ group }) => after === undefined || inByteOrder(group, after) > 0)
     .sort((left, right) => inByteOrder(left.group, right.group));
   for (let last = after; ; ) {
-    // The topic may have been deleted since the previous group was listed.
+    // The topic may have been deleted since the previous consumer group was listed.
     const topic = broker.topic(name);
     if (topic === undefined) return;
     const group = nextGroup(broker, topic.id, last);
@@ -145,7 +145,7 @@ function* groupsAfter(
 }
 
 /**
- * Lists the groups of all topics, sorted by topic and name.
+ * Lists the consumer groups of all topics, sorted by topic and name.
  * @param from `topic/group` after which the page begins.
  * @returns `nextAfter` is the start of the next page; null after the last page.
  */

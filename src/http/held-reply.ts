@@ -1,5 +1,6 @@
 // Sends replies that are too large to hand to the socket at once. The node buffers their chunks until the client has read
-// them. Their bytes count towards the reply memory, and a client that reads nothing for too long is disconnected.
+// them. The buffered bytes count towards the memory limit for replies, and a client that reads nothing for too long is
+// disconnected.
 
 import { limits } from "../config/mod.ts";
 import { fail, succeed } from "../lib/result.ts";
@@ -24,7 +25,7 @@ export function largeTextReply(services: HttpServices, json: string): Outcome {
   return heldReply(services, pieces, "application/json");
 }
 
-/** Replies with the chunks: as one buffer when they are small. */
+/** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */
 export function piecesReply(
   services: HttpServices,
   pieces: readonly Uint8Array[],
@@ -37,7 +38,7 @@ export function piecesReply(
 }
 
 /**
- * Replies with the chunks one after the other. `overloaded` when the reply memory is full.
+ * Streams the given chunks as a reply. Fails with `overloaded` when the memory limit for replies is reached.
  * @param reuse Gets each chunk back once the server has copied it to the socket. Only for chunks that are whole, reusable
  * buffers.
  */
@@ -49,7 +50,7 @@ export function heldReply(
 ): Outcome {
   if (!replyMemory.hasRoom()) return fail(replyMemory.overloaded());
   let left: readonly Uint8Array[] = pieces;
-  /** The chunk that the server is sending. */
+  /** The chunk of the reply that the HTTP server is sending. */
   let underWay: Uint8Array | undefined;
   const sizeOf = (piece: Uint8Array): number =>
     reuse === undefined ? piece.length : piece.buffer.byteLength;
@@ -77,7 +78,7 @@ export function heldReply(
       },
       pull: (controller) => {
         cancelStall();
-        // The server asks for the next chunk once it has copied the last one.
+        // The HTTP server asks for the next chunk only once it has copied the previous chunk, whose memory is now free.
         if (underWay !== undefined) {
           held.taken(sizeOf(underWay));
           reuse?.(underWay);

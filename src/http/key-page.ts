@@ -1,4 +1,4 @@
-// Reads pages of keys, for listings and for deleting many keys.
+// Reads pages of the key-value store, for listings and for bulk deletions.
 
 import type { KeyEntry } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -9,7 +9,7 @@ import type { HttpServices } from "./services.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Which keys a page has, and whether it includes their values. */
+/** Selects the keys of one page of a key-value listing, and whether the page includes their values. */
 export interface PageQuery {
   readonly prefix?: Uint8Array | undefined;
   readonly after?: Uint8Array | undefined;
@@ -17,7 +17,7 @@ export interface PageQuery {
   readonly values?: boolean | undefined;
 }
 
-/** A key as a listing shows it. */
+/** A key as a listing of the key-value store shows it. */
 export interface ShownKey {
   readonly key: string;
   readonly cas: number;
@@ -29,11 +29,11 @@ export interface ShownKey {
 export interface KeyPage {
   readonly keys: readonly ShownKey[];
   readonly count: number;
-  /** The last key of the page when there are more; null otherwise. */
+  /** The pagination cursor: the last key of this page when more keys follow; null otherwise. */
   readonly next_after: string | null;
 }
 
-/** Reads a page of keys in byte order. A long page is read in several turns of the event loop. */
+/** Reads a page of a key-value namespace in byte order of the keys. A long page is read in several passes of the event loop. */
 export async function pageOfKeys(
   services: HttpServices,
   namespace: string,
@@ -42,7 +42,7 @@ export async function pageOfKeys(
   const { prefix = NO_BYTES, after, limit = limits.KEY_LIST_DEFAULT, values = false } = query;
   const { broker, reading } = services;
   let keys: ShownKey[] = [];
-  // When the reply memory is full, the page is short instead of refused: the client can continue with the next page.
+  // At the memory limit for replies, return a short page instead of an error: the client can continue with the next page.
   const bytesMax = services.replyMemory.hasRoom()
     ? limits.CONSUME_BYTES_DEFAULT
     : limits.SMALL_REPLY_BYTES;

@@ -1,5 +1,5 @@
-// Extracts the key from a URL. It is percent-decoded once, from the URL itself, because routers already decode parts of the
-// path.
+// Extracts the key from a key-value URL. The key is percent-decoded exactly once, from the raw URL, because routers
+// already decode parts of the path.
 
 import { isUtf8 } from "node:buffer";
 import { decodeText } from "../lib/bytes.ts";
@@ -9,10 +9,10 @@ import { KV_KEY_BYTES_MAX } from "../model/kv.ts";
 import { invalidParameter } from "./schemas/check.ts";
 import { decodePathBytes } from "./schemas/parameters.ts";
 
-/** The key that a URL names. */
+/** The key of the key-value store that a URL names. */
 export interface KeyPlace {
   readonly key: Uint8Array;
-  /** Whether the URL asks for the metadata of the key instead of its value. */
+  /** Whether the URL asks for a key's metadata (`/meta`) instead of its value. */
   readonly isMeta: boolean;
 }
 
@@ -34,7 +34,7 @@ export function keyPlaceOf(url: string): Result<KeyPlace, Refusal> {
   return succeed({ key, isMeta });
 }
 
-/** Whether bytes are a valid key. A key that ends in `/meta` would have the same URL as the metadata of another key. */
+/** Whether bytes are a valid key for the key-value store. A key that ends in `/meta` would share its URL with another key's metadata. */
 export function isKey(key: Uint8Array): boolean {
   if (key.length === 0 || key.length > KV_KEY_BYTES_MAX || !isUtf8(key)) return false;
   const text = decodeText(key);

@@ -1,4 +1,4 @@
-// Builds the reply with the messages that a worker got: reads their records and writes them as JSON.
+// Builds the reply to a work queue's lease request: reads the records of the leased messages and writes them as JSON.
 
 import type { BrokerApi, RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -28,8 +28,8 @@ export class LeasedRecords {
   }
 
   /**
-   * Adds messages, until the reply is large enough. Returns those that are left. Leaves out messages whose records were deleted
-   * meanwhile. Rejects when a record is damaged.
+   * Adds leased messages to the reply until it is large enough, and returns the remaining messages. Leaves out messages
+   * whose records were deleted meanwhile. Rejects when a record is damaged.
    */
   async add(messages: readonly LeasedMessage[]): Promise<readonly LeasedMessage[]> {
     let left = messages;
@@ -44,15 +44,15 @@ export class LeasedRecords {
         maxBytes: limits.CONSUME_STEP_BYTES,
       });
       const take = (found: RecordBatch): number => this.#take(left.slice(0, run), found);
-      // The bytes are valid only until the next `await`.
+      // Encode the records at once: the bytes of a read are valid only until the next `await`.
       const taken = batch instanceof Promise ? await batch.then(take) : take(batch);
-      // If no message was added, the record of the first one was deleted: skip that message.
+      // If no message was added to the reply, the first message's record was deleted: skip that message.
       left = left.slice(Math.max(taken, 1));
     }
     return left;
   }
 
-  /** Adds messages with consecutive offsets, as far as their records were read. Returns how many were added. */
+  /** Adds leased messages with consecutive offsets to the reply, as far as their records were read. Returns how many were added. */
   #take(run: readonly LeasedMessage[], { slices }: RecordBatch): number {
     let taken = 0;
     for (const { bytes, start, end, baseOffset, timestampMs } of slices) {
@@ -92,7 +92,7 @@ export class LeasedRecords {
   }
 }
 
-/** Number of messages at the start of the list that have consecutive offsets. */
+/** Number of leased messages at the start of the list that have consecutive offsets. */
 function runOf(messages: readonly LeasedMessage[]): number {
   const [first] = messages;
   let end = 1;

@@ -1,12 +1,12 @@
-// Ends long replies when the node stops, and keeps their idle connections open until then.
+// Ends long-running replies (streams, long polls) when the node stops, and keeps their idle connections open until then.
 
-/** Whether the node is stopping, with the callbacks to call then. */
+/** Tracks whether the node is stopping, and holds the callbacks to call at shutdown. */
 export class Lifecycle {
   readonly #listeners = new Set<() => void>();
   #isStopping = false;
   #keepOpen: (request: Request) => void = () => undefined;
 
-  /** When true, no new long reply may start, and open ones should end. */
+  /** Whether the node is stopping. If so, no new stream or long poll may start, and those in progress should end. */
   get isStopping(): boolean {
     return this.#isStopping;
   }
@@ -26,7 +26,7 @@ export class Lifecycle {
     this.#listeners.clear();
   }
 
-  /** The server sets the function that disables the idle timeout of a connection. */
+  /** Sets the HTTP server's function that disables the idle timeout of a connection. */
   set keeper(keepOpen: (request: Request) => void) {
     this.#keepOpen = keepOpen;
   }

@@ -1,5 +1,5 @@
-// Opens the listening socket, with both protocols, limits and the certificate, and moves clients to a successor with a new
-// certificate.
+// Opens the HTTP listening socket, with HTTP/1.1 and HTTP/2, limits and the certificate. After a certificate renewal,
+// moves clients to a new server that has the new certificate.
 
 import { type Config, limits } from "../config/mod.ts";
 import { FatalError } from "../lib/fatal.ts";
@@ -26,15 +26,15 @@ export interface Listening {
   readonly url: string;
 }
 
-/** The listening options that override the configuration: port, port sharing and certificate. */
+/** The options of an HTTP listener that override the configuration: port, port sharing and certificate. */
 export interface Place {
   readonly port: number;
-  /** Other servers of this process listen on the port, too. */
+  /** Whether other HTTP servers of this process listen on the same port. */
   readonly isShared: boolean;
   readonly tls?: ServedTls | undefined;
 }
 
-/** The options of every server of a node: address, certificate, protocols, limits. */
+/** The options of every HTTP server of a node: address, certificate, protocols, limits. */
 export const serveOptions = (
   config: Config,
   { errors, logger }: Pick<HttpServices, "errors" | "logger">,
@@ -42,12 +42,12 @@ export const serveOptions = (
 ) => ({
   hostname: config.httpHost,
   port: place?.port ?? config.httpPort,
-  // Both protocols on one port; cleartext HTTP/2 by prior knowledge.
+  // Serve HTTP/1.1 and HTTP/2 on one port. Cleartext HTTP/2 works by prior knowledge.
   http2: true,
-  // Bun's own error page would show internals of the program.
+  // Turn off development mode: Bun's own error page would show internals of the program.
   development: false,
   idleTimeout: limits.CONNECTION_IDLE_S,
-  // A body up to twice the limit gets our own error reply; a larger one gets the server's bare 413.
+  // A request body up to twice the size limit gets Ayder's own error reply; a larger body gets Bun's bare 413.
   maxRequestBodySize: config.bodyBytesMax * 2,
   reusePort: place?.isShared === true,
   ...tlsOf(config, place),
@@ -57,12 +57,12 @@ export const serveOptions = (
   },
 });
 
-/** The error for a server that cannot listen. */
+/** Builds the fatal error for an HTTP server that cannot listen on its address. */
 export function cannotListen({ httpHost, httpPort }: Config, error: unknown): FatalError {
   const { code } = error as { readonly code?: unknown };
   const why = error instanceof Error ? error.message : String(error);
   return new FatalError(
-    // The host is not an address of this machine, or a TLS file has changed since it was checked.
+    // Other listen errors mean that the host is not an address of this machine, or that a TLS file has changed since it was checked.
     code === "EADDRINUSE" ? "address_in_use" : "invalid_configuration",
     `Cannot listen on ${httpHost}:${httpPort}: ${why}`,
     { cause: error },
@@ -70,7 +70,7 @@ export function cannotListen({ httpHost, httpPort }: Config, error: unknown): Fa
 }
 
 /**
- * Checks whether the configured address is free, by listening there for a moment.
+ * Checks whether the configured HTTP address is free, by listening there for a moment.
  * @throws FatalError `address_in_use` or `invalid_configuration` when a server could not listen there.
  */
 export function checkAddress(config: Config): void {
@@ -83,7 +83,7 @@ export function checkAddress(config: Config): void {
 }
 
 /**
- * Listens on the configured address.
+ * Starts an HTTP server that listens on the configured address.
  * @throws FatalError `address_in_use` or `invalid_configuration` when it cannot listen.
  */
 export function listen(app: App, services: HttpServices, place?: Place): Bun.Server<unknown> {
@@ -108,7 +108,7 @@ function tlsOf({ tls }: Config, place: Place | undefined) {
   return tls && { tls: { cert: Bun.file(tls.certPath), key: Bun.file(tls.keyPath) } };
 }
 
-/** The part of an Elysia app that this file uses. */
+/** The part of an Elysia app that is needed to answer requests while clients are moved to a new server. */
 interface Answering {
   fetch(request: Request): Response | Promise<Response>;
 }

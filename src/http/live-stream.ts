@@ -1,12 +1,12 @@
-// A reply that goes on until the client leaves: tails of topics and watches of keys. A piece is built only when the client asks
-// for it, so a slow client takes the memory of only one piece. A client that stops reading is disconnected, and can resume
-// where it was.
+// A streamed reply that continues until the client disconnects: a tail of a topic or a watch of keys. A chunk is built
+// only when the client is ready for it, so a slow client takes the memory of only one chunk. A client that stops reading
+// is disconnected, and can resume where it was.
 
 import { limits } from "../config/mod.ts";
 import type { Held } from "./reply-memory.ts";
 import type { HttpServices } from "./services.ts";
 
-/** The end of a stream, with the bytes that tell the client why. */
+/** The end of a streamed reply, with the last bytes that tell the client the reason. */
 export class StreamEnd {
   readonly last: Uint8Array;
 
@@ -22,27 +22,27 @@ export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
 export interface StreamSource {
   /** The bytes that open a stream without data yet: a client gets the HTTP headers only with the first body bytes. */
   readonly hello: Uint8Array;
-  /** Returns the next chunk. Each call scans a limited number of records, because the client may have disconnected. */
+  /** Returns the next chunk of the stream. Each call scans a limited number of records, because the client may have disconnected. */
   next(): Promise<NextPiece>;
   /** Milliseconds without data after which the stream sends a keep-alive. */
   readonly keepAliveMs: number;
-  /** Returns the bytes of a keep-alive message. */
+  /** Returns the bytes of a keep-alive message for an idle stream. */
   keepAlive(): Uint8Array;
   /** Calls `wake` when `next` may have something to send. Returns a function that ends the subscription. */
   subscribe(wake: () => void): () => void;
-  /** The client was disconnected, because it read nothing for too long. */
+  /** Called when the stream's client was disconnected because it read nothing for too long. */
   cutOff(): void;
 }
 
 type Services = Pick<HttpServices, "alarms" | "lifecycle" | "replyMemory" | "stats">;
 type Controller = ReadableStreamDefaultController<Uint8Array>;
 
-/** Starts a stream to one client. */
+/** Starts a live stream (a tail of a topic or a watch of keys) to one client. */
 export function openStream(services: Services, source: StreamSource): ReadableStream<Uint8Array> {
   const stream = new LiveStream(services, source);
   return new ReadableStream<Uint8Array>(
     { pull: (controller) => stream.pull(controller), cancel: () => stream.close() },
-    // No read-ahead: each chunk is built only after the previous one was sent.
+    // No read-ahead: each chunk of the stream is built only after the previous chunk was sent.
     { highWaterMark: 0 },
   );
 }
@@ -54,7 +54,7 @@ class LiveStream {
   #hasSent = false;
   #wake: () => void = () => undefined;
   #cancelStall: () => void = () => undefined;
-  /** Accounts for the memory of the chunk that the client is reading. */
+  /** The memory reservation for the chunk that the stream's client is reading. */
   #held: Held | undefined;
 
   constructor(services: Services, source: StreamSource) {
@@ -67,7 +67,7 @@ class LiveStream {
     this.#cancelStall();
     this.#held?.release();
     const source = this.#source;
-    // The source also wakes the stream for changes that this client does not get. They must not delay the keep-alive.
+    // The stream is also woken by changes that its client does not get. Such wake-ups must not delay the keep-alive.
     const dueMs = performance.now() + source.keepAliveMs;
     while (this.#isOpen) {
       const next = await source.next();
@@ -110,7 +110,7 @@ class LiveStream {
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, cutOff);
   }
 
-  /** Waits until the source may have something to send. Returns false when `leftMs` have passed instead. */
+  /** Waits until the stream's source may have something to send. Returns false when `leftMs` have passed instead. */
   #wait(leftMs: number): Promise<boolean> {
     const { alarms, lifecycle } = this.#services;
     const { promise, resolve } = Promise.withResolvers<boolean>();

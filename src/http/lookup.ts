@@ -16,19 +16,19 @@ export function noTopic(name: string): Refusal {
   return isName(name) ? noSuchTopic(name) : invalidParameter("topic", name, NAME_RULE);
 }
 
-/** Partitions and mode of a topic that is created without these settings. */
+/** The default partition count and mode of a topic that is created without these settings. */
 export const newTopicDefaults = ({ config }: Pick<HttpServices, "config">): TopicDefaults => ({
   partitions: limits.TOPIC_PARTITIONS_DEFAULT,
   mode: config.rocket.defaultMode,
 });
 
-/** Why this node currently serves no reads of records and topics; undefined when it does. It need not be the leader. */
+/** Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too. */
 export function readGate(services: HttpServices): Refusal | undefined {
   const { ready, reason } = services.broker.status();
   return ready ? undefined : refuse("not_ready", `Node is not ready: ${reason}`);
 }
 
-/** Why this node cannot read the records of a topic: only the leader has the records of a rocket topic. */
+/** Returns a refusal if this node cannot read a topic's records: only the leader has the records of a rocket (in-memory) topic. */
 export const recordsGate = (services: HttpServices, topic: TopicView): Refusal | undefined =>
   topic.mode === "rocket" ? services.broker.leaderGate() : undefined;
 
@@ -44,7 +44,7 @@ export function findTopic(
   return topic === undefined ? fail(noTopic(name)) : succeed(topic);
 }
 
-/** The partitions that a request reads: the one that it names, or all. */
+/** The partitions that a request reads: the partition that it names, or else all partitions of the topic. */
 export const partitionsOf = (
   { partitions }: Pick<TopicView, "partitions">,
   partition: number | undefined,

@@ -1,5 +1,5 @@
-// Splits a body into records by line: returns where each starts and ends, without allocating a string or an object per
-// line.
+// Splits an NDJSON request body into one record per line. Returns where each record starts and ends, without allocating a
+// string or an object per line.
 
 import { limits } from "../config/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -11,9 +11,9 @@ const RETURN = 13;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
-/** The positions of the records in a body: `[start, end, start, end, …]`. */
+/** The positions of the records in an NDJSON body: `[start, end, start, end, …]`. */
 export interface Lines {
-  /** Start and end positions of the records. Valid until the next call of `splitLines`. */
+  /** Start and end positions of the records in the NDJSON body. Valid until the next call of `splitLines`. */
   readonly ranges: Int32Array;
   readonly count: number;
 }
@@ -61,7 +61,7 @@ const tooMany = (gotRecords: number): Refusal =>
     { max_records: limits.NDJSON_RECORDS_MAX, got_records: gotRecords },
   );
 
-/** Counts the non-empty lines from `at` on. */
+/** Counts the non-empty lines of an NDJSON body from position `at` on. */
 function countLines(body: Uint8Array, at: number): number {
   let count = 0;
   for (let start = at; start < body.length; ) {
@@ -98,15 +98,13 @@ function unwrap(body: Uint8Array, start: number, end: number): number {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/**
- * An escape sequence is never shorter than the character it stands for, so the decoded content fits into the same place.
- */
+/** Decodes the escapes of a JSON string in place. The result fits: an escape is never shorter than the character that it stands for. */
 function unescapeInPlace(body: Uint8Array, start: number, end: number): number {
   let content: unknown;
   try {
     content = JSON.parse(decoder.decode(body.subarray(start, end)));
   } catch {
-    // Not a JSON string, or not UTF-8: the line is stored unchanged.
+    // The NDJSON line is not a JSON string, or not UTF-8: it is stored unchanged.
     return -1;
   }
   if (typeof content !== "string") return -1;

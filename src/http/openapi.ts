@@ -42,7 +42,7 @@ const PARTS = {
   Redirect: RedirectReply,
 };
 
-/** The schemas that the document defines by name, so that generated clients have types with these names. */
+/** The schemas that the OpenAPI document defines by name, so that generated clients have types with these names. */
 class NamedSchemas {
   readonly #names = new Map<v.GenericSchema, string>();
 
@@ -59,7 +59,7 @@ class NamedSchemas {
     }
   }
 
-  /** A schema in the form of OpenAPI, or a reference to it if it has a name. */
+  /** Converts a Valibot schema to OpenAPI, or returns a reference if the schema has a name in the OpenAPI document. */
   of(schema: v.GenericSchema): object {
     const name = this.#names.get(schema);
     return name === undefined
@@ -67,7 +67,7 @@ class NamedSchemas {
       : { $ref: refOf(name) };
   }
 
-  /** All named schemas. */
+  /** All schemas that the OpenAPI document defines by name. */
   get all(): Record<string, object> {
     return withoutEmptyLists(toJsonSchemaDefs(this.#definitions, CONVERSION));
   }
@@ -80,15 +80,15 @@ class NamedSchemas {
 const refOf = (name: string): string => `#/components/schemas/${name}`;
 
 const CONVERSION = {
-  // The converter's default JSON Schema dialect is not valid in OpenAPI 3.0.
+  // The default JSON Schema dialect of Valibot's converter is not valid in OpenAPI 3.0.
   target: "openapi-3.0",
   typeMode: "input",
-  // Checks in code cannot be converted. The schema describes their rule as a pattern or in words as well.
+  // Valibot checks that are written as code cannot be converted to JSON Schema. Each such rule also has a pattern or a description.
   ignoreActions: ["check", "raw_transform"],
   overrideRef: ({ referenceId }) => refOf(referenceId),
 } satisfies ConversionConfig;
 
-/** An empty `required` is not valid in OpenAPI 3.0. */
+/** Removes empty `required` lists from JSON schemas, because they are not valid in OpenAPI 3.0. */
 function withoutEmptyLists<T extends object>(schemas: T): T {
   const text = JSON.stringify(schemas, (key, value: unknown) =>
     key === "required" && Array.isArray(value) && value.length === 0 ? undefined : value,
@@ -194,7 +194,7 @@ export async function openApiText(version: string, routes: readonly RouteDoc[]):
   const plugin = swagger({
     provider: "swagger-ui",
     path: "/ui",
-    // The plugin's own path must differ from the node's route for the OpenAPI document, which is documented too.
+    // The OpenAPI plugin's own path must differ from the node's route for the OpenAPI document, which is documented too.
     specPath: "/document",
     excludeStaticFile: false,
     documentation: {
@@ -243,10 +243,10 @@ export async function openApiText(version: string, routes: readonly RouteDoc[]):
       },
     } as NonNullable<Parameters<typeof swagger>[0]>["documentation"] & object,
   });
-  // This app never listens. It only generates the document once.
+  // This Elysia app never listens. It only generates the OpenAPI document once.
   const app = new Elysia().use(plugin);
   for (const route of routes) {
-    // The plugin omits paths with a wildcard, so the document shows a key as one path segment.
+    // The OpenAPI plugin omits paths with a wildcard, so the document shows the key of a key-value route as one path segment.
     app.route(route.method, route.path.replace("*", ":key"), () => "", {
       detail: detailOf(route, schemas) as { operationId: string },
     });

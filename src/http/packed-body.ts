@@ -1,5 +1,5 @@
-// Decompresses request bodies with a `Content-Encoding`, which log shippers send. It runs in threads of the platform,
-// produces small chunks, and stops as soon as the receiver refuses a chunk.
+// Decompresses request bodies with a `Content-Encoding`, which log shippers send. Decompression runs in the runtime's
+// background threads, produces small chunks, and stops as soon as the receiver refuses a chunk.
 
 import { createGunzip, createInflate, createInflateRaw, createZstdDecompress } from "node:zlib";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -8,10 +8,10 @@ import { type Refusal, refuse } from "../model/errors.ts";
 /** The supported values of `Content-Encoding`. */
 export const PACKINGS = ["gzip", "deflate", "zstd"] as const;
 
-/** The compression of a body. */
+/** The compression algorithm of a request body. */
 export type Packing = (typeof PACKINGS)[number];
 
-/** Size of a decompressed chunk in bytes: each chunk costs a turn of the event loop. */
+/** Size of one decompressed chunk of a request body in bytes: each chunk costs a pass of the event loop. */
 const PIECE_BYTES = 262_144;
 
 /** The compression that a `Content-Encoding` header names; undefined: none. */
@@ -28,16 +28,13 @@ export function packingOf(header: string | null): Result<Packing | undefined, Re
   );
 }
 
-/**
- * Decompresses a body and passes the chunks to `take` until it refuses one. A failure is the reason why decompression
- * stopped.
- */
+/** Decompresses a request body, and passes the chunks to `take` until `take` refuses one. On failure, returns the reason why decompression stopped. */
 export function unpack(
   bytes: Uint8Array,
   packing: Packing,
   take: (piece: Uint8Array) => Refusal | undefined,
 ): Promise<Result<undefined, Refusal>> {
-  // The platform accepts a truncated Zstandard frame without an error, so check for that first.
+  // The runtime's decompressor accepts a truncated Zstandard frame without an error, so check for truncation first.
   if (packing === "zstd" && !isWholeZstandard(bytes))
     return Promise.resolve(fail(damaged(packing, "it is truncated, or in another format")));
   return new Promise((resolve) => {

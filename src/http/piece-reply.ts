@@ -18,7 +18,7 @@ export class PieceReply {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Resolves when the client is ready for the next chunk of the reply. */
   #ready = Promise.withResolvers<void>();
-  /** Resolves when the chunk that the client waits for was sent. */
+  /** Resolves once the reply chunk that the client is waiting for has been sent. */
   #sent = Promise.withResolvers<void>();
   #isGone = false;
 
@@ -29,19 +29,19 @@ export class PieceReply {
     this.#hasErrorLine = hasErrorLine;
   }
 
-  /** Resolves with the HTTP response at the first chunk, or with an error that occurs before it. */
+  /** Resolves with the HTTP response when the first chunk is sent, or with the error if one occurs before that. */
   get outcome(): Promise<Outcome> {
     return this.#outcome.promise;
   }
 
-  /** Sends a chunk of the reply. Resolves when the client is ready for the next one; false when it has disconnected. */
+  /** Sends a chunk of the streamed reply. Resolves when the client is ready for the next chunk; with false if it has disconnected. */
   async send(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<boolean> {
     if (this.#controller === undefined) this.#open(headers);
     await this.#enqueue(piece);
     return !this.#isGone;
   }
 
-  /** Sends the last chunk and ends the reply. */
+  /** Sends the last chunk and ends the streamed reply. */
   async end(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<void> {
     if (this.#controller === undefined) {
       const reply = piecesReply(this.#services, [piece], this.#headers["content-type"] ?? "");
@@ -55,7 +55,7 @@ export class PieceReply {
     this.#sent.resolve();
   }
 
-  /** Ends the reply with an error. */
+  /** Ends the streamed reply with an error for the client. */
   async fail(refusal: Refusal): Promise<void> {
     if (this.#controller === undefined) {
       this.#outcome.resolve(fail(refusal));
@@ -67,7 +67,7 @@ export class PieceReply {
     }
   }
 
-  /** Ends the reply because of a failure of the node. */
+  /** Ends the streamed reply because of an internal failure of the node. */
   reject(error: unknown): void {
     if (this.#controller === undefined) this.#outcome.reject(error);
     else if (!this.#isGone) this.#controller.error(new Error("The node failed"));

@@ -1,4 +1,4 @@
-// Answers a request through a query process: sends the process the records that it asks for, and relays its reply.
+// Answers a query, join or SQL request through a child process: sends the process the records that it asks for, and relays its reply.
 
 import type { TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -17,7 +17,7 @@ const TYPES: Readonly<Record<ReplyForm, string>> = {
   csv: "text/csv; charset=utf-8",
 };
 
-/** The form of the reply that a client asks for. */
+/** The format of the query result that a client asks for in its `Accept` header. */
 export function formOf({ headers }: Request): ReplyForm {
   const accept = headers.get("accept") ?? "";
   if (accept.includes("application/x-ndjson")) return "lines";
@@ -41,7 +41,7 @@ export interface ProcessWork {
   readonly open: () => Result<ProcessRequest, Refusal> | Promise<Result<ProcessRequest, Refusal>>;
 }
 
-/** Runs a request in a query process. The reply starts with the first chunk, so an earlier error gets its own status. */
+/** Runs a request in a query process. The HTTP reply starts only with the first result chunk, so an earlier error gets its own status. */
 export function answerByProcess(
   services: HttpServices,
   call: Call,

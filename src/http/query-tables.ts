@@ -12,7 +12,7 @@ import { invalidParameter } from "./schemas/check.ts";
 import type { SqlQuery } from "./schemas/sql.ts";
 import type { HttpServices } from "./services.ts";
 
-/** Bytes that a row takes besides key, value and headers. */
+/** Estimated bytes that a row of an SQL table takes besides the record's key, value and headers. */
 const ROW_BYTES = 32;
 
 /** A topic that an SQL statement reads as a table. */
@@ -21,7 +21,7 @@ export interface Table {
   readonly source: TableSource;
 }
 
-/** Finds the tables of a statement. A token gets nothing of the topics that it does not cover, not even their names. */
+/** Finds the topics that an SQL statement uses as tables. A token learns nothing about topics outside its scope, not even their names. */
 export async function findTables(
   services: HttpServices,
   grant: Grant | undefined,
@@ -92,13 +92,13 @@ async function sourceOf(
     wanted.value.map(({ from, to }) => to - from),
     query.records_max ?? limits.SQL_RECORDS_DEFAULT,
   );
-  // If the request has offsets, read from them on, so that the next request can continue. Otherwise read the newest records.
+  // If the SQL request has offsets, read from there on, so that the next request can continue. Otherwise read the newest records.
   const parts = wanted.value.map((part) =>
     offsets === undefined
       ? { ...part, from: Math.max(part.from, part.to - share) }
       : { ...part, to: Math.min(part.to, part.from + share) },
   );
-  // If the record limit cut off a partition's older records, cut all partitions at the same timestamp.
+  // If the SQL request's record limit cut off a partition's older records, cut all partitions at the same timestamp.
   let sinceMs: number | undefined;
   for (const [i, { partition, from }] of parts.entries())
     if (from !== wanted.value[i]?.from)
@@ -151,7 +151,7 @@ function bytesOf({ from, to, startOffset, nextOffset, bytes }: Part): number {
   return records === 0 ? 0 : records * (bytes / (nextOffset - startOffset) + ROW_BYTES);
 }
 
-/** How many records each partition may have, so that all together have about `recordsMax`. */
+/** How many records an SQL table may load from each partition, so that all partitions together give about `recordsMax`. */
 function fairShare(counts: readonly number[], recordsMax: number): number {
   let left = recordsMax;
   const rising = counts.toSorted((one, other) => one - other);

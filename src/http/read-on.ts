@@ -6,7 +6,7 @@ import { limits } from "../config/mod.ts";
 import { declaredLength } from "./admission.ts";
 import type { Alarms } from "./alarms.ts";
 
-/** Returns a refusal once the client has sent its body, or after a time limit. For a small body it returns at once. */
+/** Delays an error reply until the client has sent its request body, or until a time limit. Does not wait for a small body. */
 export function afterBody(
   alarms: Alarms,
   request: Request,
@@ -15,7 +15,7 @@ export function afterBody(
   const { headers, method } = request;
   if (method === "GET" || method === "HEAD" || request.bodyUsed) return reply;
   const length = declaredLength(headers.get("content-length"));
-  // A client that sends `Expect` waits for the reply before it sends the body.
+  // Do not wait for the request body of a client that sends `Expect`: that client waits for the reply first.
   if ((length >= 0 && length <= limits.UNREAD_BODY_BYTES_MAX) || headers.has("expect"))
     return reply;
   const { body } = request;
@@ -32,13 +32,13 @@ async function drop(alarms: Alarms, body: ReadableStream<Uint8Array>): Promise<v
   };
   try {
     while (!isOver) {
-      // A client that pauses may be waiting for the reply.
+      // Stop draining the request body when the client pauses: it may be waiting for the reply.
       const cancelAlarm = alarms.after(limits.READ_ON_IDLE_MS, stop);
       const { done } = await reader.read().finally(cancelAlarm);
       if (done) return;
       if (performance.now() > lateMs) stop();
     }
   } catch {
-    // The client has disconnected, so the reply does not matter.
+    // The client has disconnected, so the error reply does not matter.
   }
 }

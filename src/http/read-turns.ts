@@ -1,12 +1,12 @@
-// Shares the thread between readers and all other work. Replies to readers are built in chunks. In one pass of the event
-// loop, all readers together may use a millisecond or two; the remaining chunks are built in later passes, in order. So
-// reads delay writes, heartbeats and health checks by no more than that.
+// Shares the thread between consumers' reads and all other work. Replies to readers are built in chunks. In one pass of
+// the event loop, all readers together may use a millisecond or two; the remaining chunks are built in later passes, in
+// order. So reads delay writes, heartbeats and health checks by no more than that.
 
 import { limits } from "../config/mod.ts";
 
 /**
- * The queue of all readers of a node. Writes have priority: while some are in flight, the queue pauses between two passes,
- * so that not every step of a write (request, disk, reply) waits for readers. The pause is short.
+ * Schedules the reads of all consumers of a node. Writes have priority: while writes are in flight, reads pause briefly
+ * between two passes of the event loop, so that not every step of a write (request, disk, reply) waits for readers.
  */
 export class ReadTurns {
   readonly #areWritesWaiting: () => boolean;
@@ -76,8 +76,7 @@ export class ReadTurns {
   readonly #nextPass = (): void => {
     const restedMs = performance.now() - this.#lastMs;
     if (this.#waiting.length > 0 && restedMs < limits.READ_REST_MS && this.#areWritesWaiting()) {
-      // Use a timer so that the event loop sleeps: polling would use up the CPU time that the scheduler grants this
-      // process.
+      // Pause the readers with a timer, so that the event loop sleeps: polling would use up the CPU time that the OS scheduler grants this process.
       setTimeout(this.#nextPass, 1);
       return;
     }
@@ -88,7 +87,7 @@ export class ReadTurns {
       if (next === undefined) return;
       next();
     }
-    // If the limit of disk reads is reached, the queue continues when one of them ends.
+    // If the limit of concurrent disk reads is reached, the queue of readers continues when one of those reads ends.
     if (this.#onDisk < limits.READS_ON_DISK_MAX) this.#countPass();
   };
 }

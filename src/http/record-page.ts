@@ -1,5 +1,6 @@
-// Builds a page of records from one or several partitions of a topic. Each partition with records gets an equal share of the
-// page, and what is left is shared out again. So a busy partition cannot keep the records of the others from a reader.
+// Builds a page of records (a consume reply) from one or several partitions of a topic. Each partition with records gets
+// an equal share of the page, and unused space is shared out again. So a busy partition cannot starve the other
+// partitions.
 
 import type { RecordBatch, TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -19,9 +20,9 @@ const BEGINNING = '{"messages":[';
 /** The read position in one of the partitions from which a page of records is built. */
 export interface PagePart {
   readonly partition: number;
-  /** The next offset to read. */
+  /** The next offset to read from this partition. */
   nextOffset: number;
-  /** End of the readable range at the last read. */
+  /** The partition's end offset at the time of the last read. */
   endOffset: number;
 }
 
@@ -44,12 +45,12 @@ export class RecordPage {
   readonly #writer: RecordWriter;
   /** The finished chunks of JSON, if the page of records is too large for one chunk. */
   readonly #pieces: Uint8Array[] = [];
-  /** Counts the memory of the chunks while the page is being built. */
+  /** The memory reservation for the chunks of the page of records while it is being built. */
   #held: Held | undefined;
   #count = 0;
   #bytes = 0;
   #isFull = false;
-  /** Partitions that have not been read yet in this round-robin cycle. */
+  /** Partitions that have not contributed to the page of records yet in this round-robin cycle. */
   #round: PagePart[] = [];
   #recordsEach = 0;
   #bytesEach = 0;
@@ -58,7 +59,7 @@ export class RecordPage {
   #countBefore = 0;
   #countEnd = 0;
   #bytesEnd = 0;
-  /** Partitions whose next records cannot be read. */
+  /** Partitions whose next records cannot be read, and that the page of records therefore skips. */
   readonly #stuck = new Set<PagePart>();
   #damage: { readonly part: PagePart; readonly error: DamagedRecords } | undefined;
 
@@ -77,8 +78,8 @@ export class RecordPage {
   }
 
   /**
-   * Reads records and replies with them. Returns no promise when the page is small and its records are in memory.
-   * @param endOf Returns the fields after the records as JSON text, each after a comma.
+   * Reads a page of records and replies with it. Returns no promise when the page is small and its records are in memory.
+   * @param endOf Returns the reply's fields after the records as JSON text, each after a comma.
    */
   reply(endOf: () => string): Outcome | Promise<Outcome> {
     for (;;) {
@@ -96,7 +97,7 @@ export class RecordPage {
     }
   }
 
-  /** Selects the next partition to read and sets its share of the page; undefined when the page is complete. */
+  /** Selects the next partition to read and sets its share of the page of records; undefined when the page is complete. */
   #nextPart(): PagePart | undefined {
     const recordsLeft = this.#recordsMax - this.#count;
     const bytesLeft = this.#bytesMax - this.#bytes;
@@ -121,7 +122,7 @@ export class RecordPage {
     return part;
   }
 
-  /** Reads some records of a partition. */
+  /** Reads the next batch of a partition's records into the page. */
   #readSome(part: PagePart): undefined | Promise<undefined> {
     const { broker, reading } = this.#services;
     const before = part.nextOffset;
@@ -147,10 +148,10 @@ export class RecordPage {
       : take(batch);
   }
 
-  /** Writes records; true when the next one does not fit into the share of the partition. */
+  /** Writes a batch of records to the page. Returns true when the next record does not fit into the partition's share of the page. */
   #append(part: PagePart, batch: RecordBatch): boolean {
     part.endOffset = batch.nextOffset;
-    // Retention may have deleted records in the meantime.
+    // Skip records that retention has deleted since the previous read.
     part.nextOffset = Math.max(part.nextOffset, batch.startOffset);
     const writer = this.#writer;
     for (const slice of batch.slices) {
@@ -186,11 +187,11 @@ export class RecordPage {
     this.#pieces.push(piece);
     this.#held ??= replyMemory.hold(0, () => undefined);
     this.#held.add(piece.buffer.byteLength);
-    // When the reply memory is full, the page is short instead of refused: the client can continue with the next page.
+    // At the memory limit for replies, return a short page instead of an error: the client can continue with the next page.
     this.#isFull ||= !replyMemory.hasRoom();
   }
 
-  /** Other partitions can be read although one is damaged. The damage is reported once there is nothing else to return. */
+  /** Handles a failed read: the page skips a damaged partition, and the damage is reported only when there are no other records to return. */
   #failed(part: PagePart, error: unknown): void {
     if (!(error instanceof DamagedRecords)) {
       this.#held?.release();

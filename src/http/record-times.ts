@@ -9,14 +9,14 @@ import type { HttpServices } from "./services.ts";
 
 /** The request parameters that set the time from which records are read. */
 interface Since {
-  /** The start time, in milliseconds before now. */
+  /** The time from which records are read, in milliseconds before now. */
   readonly since?: number | undefined;
-  /** The start time, as Unix time in milliseconds. */
+  /** The time from which records are read, as Unix time in milliseconds. */
   readonly since_ms?: number | undefined;
   readonly offset?: number | undefined;
 }
 
-/** The time from which a request reads; undefined when it has no `since`. */
+/** The Unix time in milliseconds from which a request reads records; undefined when it has neither `since` nor `since_ms`. */
 export function sinceOf(
   { broker }: HttpServices,
   { since, since_ms: sinceMs, offset }: Since,
@@ -29,7 +29,7 @@ export function sinceOf(
   return succeed(sinceMs ?? broker.now() - (since ?? 0));
 }
 
-/** The first offset in each partition whose record was appended at or after a time; the end if there is none. */
+/** The first offset in each partition whose record was appended at or after a time; the end offset if there is none. */
 export async function offsetsSince(
   { broker, reading }: HttpServices,
   topic: TopicView,
@@ -62,6 +62,6 @@ export function timeAt(
       ? batch.then(({ slices }) => timeOf(slices))
       : timeOf(batch.slices);
   });
-  // Ignore a damaged record here: a client that consumes it gets the error.
+  // Ignore a damaged record when only its timestamp is needed: a client that consumes the record gets the error.
   return Promise.resolve(read).catch(() => undefined);
 }

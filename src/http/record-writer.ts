@@ -5,14 +5,14 @@ import { isUtf8 } from "node:buffer";
 import { decodeHeaders, type RecordCursor } from "../model/record.ts";
 
 const BYTES_FIRST = 65_536;
-/** Memory that is kept for later replies. Typically, 16 readers of long pages need half a MiB for each of 64 chunks. */
+/** Maximum bytes of buffers that are pooled for later replies. Typically, 16 readers of long pages need 64 chunks of half a MiB. */
 const SPARE_BYTES_MAX = 32 << 20;
 const spare: Uint8Array[] = [];
 let spareBytes = 0;
 
 const NOTHING = new Uint8Array(0);
 
-/** Returns a buffer for a writer, reused if possible. */
+/** Returns a buffer for encoding records, from the pool of spare buffers if possible. */
 function takeSpare(): Uint8Array {
   const memory = spare.pop();
   if (memory === undefined) return new Uint8Array(BYTES_FIRST);
@@ -36,19 +36,19 @@ const NEWLINE = 10;
 const COMMA = 44;
 const CLOSE = 125;
 
-/** Two base64 characters for every 12 bits. */
+/** Lookup table for base64 encoding: two characters for every 12 bits. */
 const PAIRS = (() => {
   const alphabet = ascii("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
   const pairs = new Uint16Array(4096);
   for (let i = 0; i < 4096; i++) {
-    // Both characters are written as one number, with the first in the low byte (little-endian).
+    // Both base64 characters are stored as one number, with the first in the low byte (little-endian).
     pairs[i] = (alphabet[i >> 6] as number) | ((alphabet[i & 63] as number) << 8);
   }
   return pairs;
 })();
 const PAD = 61;
 
-/** The character after the backslash for each byte that must be escaped; `u` stands for `\u00XX`; 0: no escape needed. */
+/** JSON escapes by byte value: the character after the backslash; `u` stands for `\u00XX`; 0: no escape needed. */
 const ESCAPES = (() => {
   const letters = new Uint8Array(256).fill(117, 0, 32);
   for (const [byte, letter] of [
@@ -66,12 +66,12 @@ const ESCAPES = (() => {
 })();
 const HEX = ascii("0123456789abcdef");
 
-/** The encoding of keys and values in a reply. */
+/** The encoding of record keys and values in a reply: text or base64. */
 export type Encoding = "text" | "b64";
 
-/** Writes records into a growing buffer. */
+/** Encodes records for an HTTP reply into a growing buffer. */
 export class RecordWriter {
-  /** Allocated at the first write, because many readers with a writer may be waiting for their turn. */
+  /** The output buffer. It is allocated only at the first write, because many readers may be queued, each with its own `RecordWriter`. */
   bytes: Uint8Array = NOTHING;
   length = 0;
   #partition = -1;
@@ -80,7 +80,7 @@ export class RecordWriter {
   /** The cached JSON between a record's offset and its value, which is the same for most records of a reply. */
   #middle: Uint8Array = new Uint8Array(0);
 
-  /** Starts a new reply. */
+  /** Resets the record writer for a new reply. */
   reset(partition: number, encoding: Encoding): this {
     this.length = 0;
     this.#partition = partition;
@@ -89,7 +89,7 @@ export class RecordWriter {
     return this;
   }
 
-  /** Writes ASCII text. */
+  /** Appends ASCII text to the reply's buffer. */
   text(text: string): void {
     this.#ensure(text.length);
     for (let i = 0; i < text.length; i++) this.bytes[this.length++] = text.charCodeAt(i);
@@ -98,7 +98,7 @@ export class RecordWriter {
   /** Writes the record at the cursor as a JSON object. */
   record(offset: number, timestampMs: number, cursor: RecordCursor): void {
     const keyBytes = cursor.keyStart < 0 ? 0 : cursor.keyEnd - cursor.keyStart;
-    // An escape takes at most 6 bytes, a replaced invalid byte 3, and base64 takes 4 bytes for 3.
+    // A JSON escape takes at most 6 bytes, a replaced invalid byte 3, and base64 takes 4 bytes for 3.
     const growth = this.#isBase64 ? 1.5 : 6;
     this.#ensure(FRAME_BYTES + (cursor.valueEnd - cursor.valueStart + keyBytes) * growth);
     this.#copy(OFFSET);
@@ -121,7 +121,7 @@ export class RecordWriter {
     return this;
   }
 
-  /** Adds ASCII text inside the object of the last record, at its end. */
+  /** Appends a member, given as ASCII text, to the JSON object of the last record written. */
   member(text: string): void {
     this.length -= 1;
     this.text(`,${text}}`);
@@ -132,11 +132,11 @@ export class RecordWriter {
     this.bytes[this.length++] = COMMA;
   }
 
-  /** Writes only the value and a newline. */
+  /** Writes only the value of the record at the cursor, and a newline. */
   rawLine(cursor: RecordCursor): void {
     const { bytes: source, valueStart, valueEnd } = cursor;
     this.#ensure(valueEnd - valueStart + 1);
-    // Copy short values byte by byte: a native copy is faster only for long ones.
+    // Copy short record values byte by byte: a native copy is faster only for long values.
     if (valueEnd - valueStart <= 64) {
       const target = this.bytes;
       let at = this.length;
@@ -164,10 +164,10 @@ export class RecordWriter {
     this.bytes[this.length++] = NEWLINE;
   }
 
-  /** Returns the written bytes and continues with another buffer. `reuseMemory` takes the buffer back. */
+  /** Returns the encoded records, and continues with another buffer. `reuseMemory` returns the old buffer to the pool. */
   take(): Uint8Array {
-    // The buffer is sized for the worst case of six bytes per byte. A mostly empty buffer is not returned: the bytes are
-    // copied.
+    // The reply buffer is sized for the worst case of six output bytes per input byte. If it is mostly empty, return a
+    // copy of the bytes and keep the buffer.
     const isFull = this.length > this.bytes.length / 4;
     const taken = isFull ? this.view() : this.copy();
     if (isFull) this.bytes = NOTHING;
@@ -175,12 +175,12 @@ export class RecordWriter {
     return taken;
   }
 
-  /** A copy of the written bytes. */
+  /** Returns a copy of the reply bytes written so far. */
   copy(): Uint8Array {
     return this.bytes.slice(0, this.length);
   }
 
-  /** The written bytes, valid until the next write. */
+  /** Returns a view of the reply bytes written so far, valid until the next write. */
   view(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
@@ -229,7 +229,7 @@ export class RecordWriter {
     } while (small > 0);
   }
 
-  /** Writes bytes and the closing quote. The caller has made space for them. */
+  /** Writes a record's key or value as JSON string content or base64, then the closing quote. The caller has reserved the space. */
   #content(source: Uint8Array, start: number, end: number): void {
     if (this.#isBase64) this.#base64(source, start, end);
     else this.#string(source, start, end);
@@ -275,7 +275,7 @@ export class RecordWriter {
     for (let i = start; i < end; i++) {
       const byte = source[i] as number;
       if (byte >= 128) {
-        // At the first non-ASCII byte the whole value is checked: valid UTF-8 is copied, invalid bytes are replaced.
+        // At the first non-ASCII byte, check the record's whole value: valid UTF-8 is copied, and invalid bytes are replaced.
         const value = source.subarray(start, end);
         const good = isUtf8(value) ? value : encoder.encode(repairer.decode(value));
         this.#utf8(good);
@@ -289,7 +289,7 @@ export class RecordWriter {
   }
 
   #utf8(source: Uint8Array): void {
-    // Replacement can make a value three times as long, which fits into the space for escapes.
+    // Replacing invalid UTF-8 can make a value three times as long, which fits into the space reserved for JSON escapes.
     const target = this.bytes;
     let at = this.length;
     for (let i = 0; i < source.length; i++) {
@@ -324,7 +324,7 @@ export class RecordWriter {
   }
 }
 
-/** Takes back a buffer from `take` once it is no longer used: allocating new memory costs more than filling it. */
+/** Returns a buffer from `RecordWriter.take` to the pool once it is no longer used: allocating new memory costs more than filling it. */
 export const reuseMemory = (taken: Uint8Array): void => {
   const memory = new Uint8Array(taken.buffer);
   if (memory.length < BYTES_FIRST || spareBytes + memory.length > SPARE_BYTES_MAX) return;
@@ -332,5 +332,5 @@ export const reuseMemory = (taken: Uint8Array): void => {
   spare.push(memory);
 };
 
-/** Takes back the buffer of a writer that is no longer used. */
+/** Returns the buffer of a record writer that is no longer used to the pool. */
 export const endWriter = (writer: RecordWriter): void => reuseMemory(writer.bytes);

@@ -1,4 +1,4 @@
-// Builds replies to writes. The frequent ones use string templates instead of serializing an object.
+// Builds the HTTP replies to writes. Frequent replies use string templates instead of serializing an object.
 
 import { decodeText } from "../lib/bytes.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
@@ -18,7 +18,7 @@ export function withLogId(response: Response, logId: string): Response {
 /** A JSON reply with status 200. Every JSON reply ends with a newline, so that a shell prompt starts on a new line. */
 export const jsonReply = (body: unknown): Response => textReply(JSON.stringify(body));
 
-/** A reply with finished JSON text. */
+/** Creates an HTTP reply from JSON text that is already serialized. */
 export const textReply = (json: string): Response => new Response(`${json}\n`, JSON_HEADERS);
 
 /**
@@ -28,7 +28,7 @@ export const textReply = (json: string): Response => new Response(`${json}\n`, J
 const ONE_SEND_BYTES_MAX = 15_360;
 const chunked = new WeakSet<Response>();
 
-/** A reply with a copy of finished bytes, so the caller can reuse their buffer. By default they are JSON. */
+/** Creates an HTTP reply from a copy of `bytes`, so that the caller can reuse its buffer. The default content type is JSON. */
 export function bytesReply(bytes: Uint8Array, init: ResponseInit = JSON_HEADERS): Response {
   if (bytes.length <= ONE_SEND_BYTES_MAX) return new Response(bytes, init);
   const body = new ReadableStream<Uint8Array>({
@@ -67,7 +67,7 @@ export type ReplyMaker = (
 const confirmedOf = (synced: number): string =>
   synced === 1 ? "true" : synced === 0 ? "false" : "null";
 
-/** The outcome of a write, with its fields in the documented order. @param place The fields that identify the records. */
+/** Builds the reply to a produce request, with its fields in the documented order. @param place The JSON fields that identify the records. */
 function writeReply(
   place: string,
   raftIndex: number,
@@ -93,7 +93,7 @@ function writeReply(
   );
 }
 
-/** Reply to a produce of one record. */
+/** Builds the reply to a produce request with one record. */
 export const singleReply: ReplyMaker = (
   firstOffset,
   _count,
@@ -111,7 +111,7 @@ export const singleReply: ReplyMaker = (
     more,
   );
 
-/** Reply to a produce of an NDJSON batch. */
+/** Builds the reply to a produce request with an NDJSON batch. */
 export const batchReply: ReplyMaker = (
   firstOffset,
   count,
@@ -129,7 +129,7 @@ export const batchReply: ReplyMaker = (
     more,
   );
 
-/** The outcome of a change to a key, with its fields in the documented order. */
+/** Builds the reply to a key-value put or deletion, with its fields in the documented order. */
 function keyReply(
   what: string,
   raftIndex: number,
@@ -145,7 +145,7 @@ function keyReply(
   );
 }
 
-/** Reply to a put of a key. */
+/** Builds the reply to a put in the key-value store. */
 export const keyPutReply: ReplyMaker = (
   cas,
   _count,
@@ -156,7 +156,7 @@ export const keyPutReply: ReplyMaker = (
   more,
 ) => keyReply(`"cas":${cas}`, raftIndex, synced, duplicate, more);
 
-/** Reply to the deletion of a key, which may not have existed. */
+/** Builds the reply to the deletion of one key from the key-value store. The key may not have existed. */
 export const keyDeletedReply: ReplyMaker = (
   _cas,
   count,
@@ -171,7 +171,7 @@ export const keyDeletedReply: ReplyMaker = (
   return new Response(`{"ok":true,"deleted":false${again}${more}}\n`, JSON_HEADERS);
 };
 
-/** Reply to the deletion of many keys. */
+/** Builds the reply to a bulk deletion from the key-value store. */
 export function keysDeletedReply(
   { raftIndex, cas }: TransactionOutcome,
   isTruncated: boolean,
@@ -186,7 +186,7 @@ export function keysDeletedReply(
   );
 }
 
-/** Reply to a transaction, with the outcome of each part. */
+/** Builds the reply to a transaction, with the outcome of each of its operations. */
 export function transactionReply(
   { produce, kv }: Transaction,
   { raftIndex, produced, cas }: TransactionOutcome,

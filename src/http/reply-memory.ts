@@ -1,33 +1,32 @@
-// Counts the memory of replies that clients have not read yet. It has its own limit, so that slow readers cannot block
-// writers.
-// When the limit is reached, the client that has read nothing for the longest time is disconnected.
+// Counts the memory of replies that clients have not read yet. This memory has its own limit, so that slow readers cannot
+// block writers. When the limit is reached, the client that has read nothing for the longest time is disconnected.
 
 import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Alarms } from "./alarms.ts";
 
-/** The unread bytes of one reply. */
+/** The memory reservation for the bytes of one reply that its client has not read yet. */
 export interface Held {
-  /** Adds bytes to the reply. */
+  /** Counts more bytes as buffered for this reply. */
   add(bytes: number): void;
-  /** The client has read some bytes, so it is still active. */
+  /** Reports that the client has read some bytes of the reply, so it is still active. */
   taken(bytes: number): void;
-  /** The reply has ended. May be called more than once. */
+  /** Releases the memory of a reply that has ended. May be called more than once. */
   release(): void;
 }
 
 interface Holder {
   bytes: number;
-  /** When the client last read something, as `performance.now()`. */
+  /** When the client last read part of its reply, as `performance.now()`. */
   sinceMs: number;
   readonly cutOff: () => void;
 }
 
-/** The memory of all replies in flight. */
+/** Counts and limits the memory of all HTTP replies that clients have not read yet. */
 export class ReplyMemory {
   readonly bytesMax: number;
   readonly #alarms: Pick<Alarms, "after">;
-  /** Ordered by the time of the last read: the most inactive client comes first. */
+  /** The replies that hold memory, ordered by the time of their client's last read: the most inactive client comes first. */
   readonly #holders = new Set<Holder>();
   #waiting: (() => void)[] = [];
   /** Cancels the timer that checks whether waiting replies can get memory. */
@@ -41,7 +40,7 @@ export class ReplyMemory {
     this.#alarms = alarms;
   }
 
-  /** Whether another chunk may be built. Its size is counted only afterwards, so the last chunk may exceed the limit. */
+  /** Whether there is memory for another reply chunk. A chunk is counted only after it is built, so the last chunk may exceed the limit. */
   hasRoom(): boolean {
     const untilMs = performance.now() - limits.PRESSED_STALL_MS;
     for (const holder of this.#holders) {
@@ -51,7 +50,7 @@ export class ReplyMemory {
     return this.bytes < this.bytesMax;
   }
 
-  /** Resolves when another chunk may be built; undefined: at once. */
+  /** Resolves when there is memory for another reply chunk. Returns undefined if there is memory now. */
   room(): Promise<void> | undefined {
     if (this.#waiting.length === 0 && this.hasRoom()) return undefined;
     this.#cancelLook ??= this.#alarms.after(limits.REPLY_ROOM_LOOK_MS, this.#look);
@@ -81,7 +80,7 @@ export class ReplyMemory {
     }
   }
 
-  /** @param cutOff Ends the reply and releases its memory. */
+  /** @param cutOff Called to disconnect a stalled client: must end the reply and release its memory. */
   hold(bytes: number, cutOff: () => void): Held {
     const holder: Holder = { bytes, sinceMs: performance.now(), cutOff };
     this.#holders.add(holder);

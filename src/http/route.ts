@@ -1,4 +1,4 @@
-// A route consists of its description for the OpenAPI document, and a handler behind a common guard.
+// Defines HTTP routes. A route has a description for the OpenAPI document, and a handler behind common checks such as authentication.
 
 import type { GenericSchema } from "valibot";
 import type { Access } from "../config/mod.ts";
@@ -19,10 +19,10 @@ export interface HeaderDoc {
   readonly schema: Readonly<Record<string, unknown>>;
 }
 
-/** The description of a route. */
+/** The description of an HTTP route, from which the OpenAPI document is generated. */
 export interface RouteDoc {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** The path, with `:name` for parameters. */
+  /** The route's URL path, with `:name` for parameters. */
   readonly path: string;
   readonly id: string;
   readonly summary: string;
@@ -40,29 +40,29 @@ export interface RouteDoc {
     | "docs";
   /** The access level that the route requires; `open`: no token is needed. */
   readonly access: Access | "open";
-  /** The request affects all topics, so a token restricted to some topics is not sufficient. */
+  /** Set if the route affects all topics, so that a token restricted to some topics is not sufficient. */
   readonly isForWholeNode?: boolean;
   /**
-   * The node that receives the request handles it, although the method is not GET. All other such routes are writes, which
-   * the leader handles.
+   * Set if any node handles the route itself, although its method is not GET. All other routes that are not GET are
+   * writes, which the leader handles.
    */
   readonly isLocal?: boolean;
-  /** The reply is a stream of events, so the URL can have a token. `watch`: only with `watch=1`. */
+  /** Set if the route streams events, so that a token is also accepted in the URL. `watch`: only with the parameter `watch=1`. */
   readonly isStream?: true | "watch";
-  /** Some requests are redirected to the leader although the route is not a write. */
+  /** Set if some requests are redirected to the leader although the route is not a write. */
   readonly mayRedirect?: boolean;
   readonly params?: ParameterSchema;
   readonly query?: ParameterSchema;
   /**
-   * The headers that the route reads besides the token. `Accept` is not listed: the document shows it as the content types
-   * of the reply.
+   * The request headers that the route reads besides `Authorization`. `Accept` is not listed: the OpenAPI document shows
+   * it as the content types of the reply.
    */
   readonly headers?: readonly HeaderDoc[];
-  /** `bytes`: the body is arbitrary bytes instead of JSON. */
+  /** The schema of the route's JSON request body, or `bytes` if the body is arbitrary bytes. */
   readonly body?: GenericSchema | "bytes";
   /** The schema of a JSON reply, or the content type of any other reply. */
   readonly reply: GenericSchema | string;
-  /** Other content types that a client can request with `Accept`. */
+  /** Other content types of the reply that a client can request with `Accept`. */
   readonly otherForms?: readonly string[];
   /** Schemas of replies that differ from the route's usual reply, by HTTP status. */
   readonly otherReplies?: Readonly<Record<number, GenericSchema>>;
@@ -79,11 +79,11 @@ export interface Route extends RouteDoc {
   serve(request: Request, params: Params): Response | Promise<Response>;
 }
 
-/** One request to a route that is not on the hot path. */
+/** The context that a handler gets for one HTTP request, on routes that are not on the hot path. */
 export interface Call {
   readonly request: Request;
   readonly params: Params;
-  /** The permissions of the token; undefined on an open route. */
+  /** The permissions of the request's token; undefined on a route that needs no token. */
   readonly grant: Grant | undefined;
   /** Returns why this node cannot accept the write; undefined when it can, and always for a route that is not a write. */
   readonly gate: () => Refusal | undefined;
@@ -92,7 +92,7 @@ export interface Call {
 /** The result of a route handler: an HTTP response, or the reason why the request is refused. */
 export type Outcome = Result<Response, Refusal>;
 
-/** Handles one request. It returns a reply or a refusal, and never rejects for a reason that a client can cause. */
+/** Handles one HTTP request. Returns a reply or a refusal, and never rejects for a reason that a client can cause. */
 export type Handler = (call: Call) => Outcome | Promise<Outcome>;
 
 /** The permissions of the token in a request; undefined when the token is missing or unknown. */
@@ -132,8 +132,8 @@ function scopeRefusal(
 export const notWholeNode = (): Refusal => refuse("forbidden", "Token does not cover all topics");
 
 /**
- * The refusal for a read of damaged records: retry when they are being repaired from other nodes, otherwise continue at the
- * next readable offset.
+ * The refusal for a read of damaged records. It tells the client to retry if the records are being repaired from other
+ * nodes, and otherwise to continue at the next readable offset.
  */
 export function damageRefusal(
   { isRepairing, nextOffset }: DamagedRecords,
@@ -153,7 +153,7 @@ export function damageRefusal(
   });
 }
 
-/** The refusal when our own code failed: the log has the details, the client does not get them. */
+/** The refusal after an internal error of the node. The details are logged, and are not sent to the client. */
 export function failed(
   services: Pick<HttpServices, "logger">,
   route: string,
@@ -168,7 +168,7 @@ export function failed(
   if (error instanceof DiskFailure)
     return refuse("not_ready", "The disk failed to read the requested records");
   if (error instanceof InvariantError) {
-    // A broken invariant must stop the node: rethrow it, so that the handler of the process gets it.
+    // A broken invariant must stop the node: rethrow the error, so that the process's handler for uncaught errors gets it.
     queueMicrotask(() => {
       throw error;
     });
@@ -176,7 +176,7 @@ export function failed(
   return refuse("internal_error");
 }
 
-/** Refusals that report a missing topic or partition. Only an up-to-date leader can know that. */
+/** Whether a refusal reports a missing topic or partition. Only an up-to-date leader can be sure that one is missing. */
 export const revealsState = ({ code }: Refusal): boolean =>
   code === "topic_not_found" || code === "partition_not_found";
 
@@ -193,8 +193,8 @@ export async function confirmedRefusal(services: HttpServices, refusal: Refusal)
 const noGate = (): undefined => undefined;
 
 /**
- * Wraps a handler in the guard: it checks token, scope and rate limit, and for a write whether this node accepts writes.
- * It also counts the reply and turns errors into `internal_error`.
+ * Wraps a route handler in the common checks: token, scope and rate limit, and for a write whether this node accepts
+ * writes. The wrapper also counts the reply for metrics, and turns errors into `internal_error`.
  */
 export function guarded(services: HttpServices, doc: RouteDoc, handler: Handler): Route {
   const stats = services.stats.route(doc.method, doc.path);
@@ -247,9 +247,9 @@ export function guarded(services: HttpServices, doc: RouteDoc, handler: Handler)
 
 /** Options for reading the JSON body of a request. */
 interface JsonOptions {
-  /** Parses the text. Throws when it is not JSON. */
+  /** Parses the text of the request body. Throws when the text is not JSON. */
   readonly parse?: (text: string) => unknown;
-  /** Maximum size of the body in bytes, for a route with a lower limit than the general one. */
+  /** Maximum size of the request body in bytes, for a route with a lower limit than the node's general limit. */
   readonly bytesMax?: number;
 }
 

@@ -1,4 +1,4 @@
-// Lists the routes of the node, in the order of the documentation.
+// Lists the HTTP routes of the node, in the order of the documentation.
 
 import type { Route } from "./route.ts";
 import { adminRoutes } from "./routes/admin.ts";
@@ -22,7 +22,7 @@ import { topicRoutes } from "./routes/topics.ts";
 import { transactionRoutes } from "./routes/txn.ts";
 import type { HttpServices } from "./services.ts";
 
-/** Creates all routes. */
+/** Creates all HTTP routes of a node. */
 export function allRoutes(services: HttpServices): readonly Route[] {
   const api = [
     ...topicRoutes(services),

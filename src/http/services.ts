@@ -1,4 +1,4 @@
-// The dependencies of all routes, passed once at start.
+// The dependencies of all HTTP routes, passed once at start.
 
 import type { BrokerApi } from "../broker/mod.ts";
 import type { Config } from "../config/mod.ts";
@@ -37,22 +37,22 @@ export type WriteServices = Pick<
   | "deadlines"
 > & { readonly broker: WriteBroker };
 
-/** The objects that all routes share. */
+/** The objects that all HTTP routes share. */
 export interface HttpServices {
   readonly config: Config;
   readonly broker: BrokerApi;
   readonly logger: Logger;
   readonly version: string;
-  /** The text of `/metrics`. */
+  /** Renders the Prometheus text of `/metrics`. */
   readonly metricsText: () => Promise<string>;
-  /** The text of `/metrics_ha`. */
+  /** Renders the Prometheus text of `/metrics_ha`, the cluster's metrics. */
   readonly haMetricsText: () => Promise<string>;
   readonly alarms: Alarms;
   readonly admission: Admission;
   readonly replyMemory: ReplyMemory;
   readonly authority: Authority;
   readonly errors: ErrorReplies;
-  /** Sends writes to the leader. Undefined: clients are redirected to the leader. */
+  /** Forwards writes to the leader. Undefined: clients are redirected to the leader instead. */
   readonly forwarder: Forwarder | undefined;
   readonly stats: HttpStats;
   readonly waiters: Waiters;

@@ -11,7 +11,7 @@ const START = "ayder-";
 /** What a signed token permits. */
 export interface SignedGrant {
   readonly access: Exclude<Access, "full">;
-  /** A topic, or a prefix like `orders.*`. */
+  /** The topics that a signed token may access: one name, or a prefix like `orders.*`. */
   readonly topics: string;
   readonly expiresMs: number;
 }
@@ -19,14 +19,14 @@ export interface SignedGrant {
 const signatureOf = (payload: string, secret: string): Buffer =>
   createHmac("sha256", secret).update(START).update(payload).digest();
 
-/** Signs a token. @param secret The configured token that is used as the signing key. */
+/** Creates a signed short-lived token. @param secret The configured token that is used as the signing key. */
 export function signToken(grant: SignedGrant, secret: string): string {
   const payload = Buffer.from(JSON.stringify(grant)).toString("base64url");
   return `${START}${payload}.${signatureOf(payload, secret).toString("base64url")}`;
 }
 
 /**
- * Verifies a token against the configured tokens.
+ * Verifies the signature of a short-lived token against the configured tokens.
  * @returns its permissions and the configured token that signed it; undefined when it is not valid, or has expired.
  */
 export function readSignedToken(

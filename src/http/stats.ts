@@ -8,19 +8,19 @@ const STATUS_MAX = 600;
 /** Bucket bounds of the latency histogram in seconds, from 50 microseconds to 26 seconds. */
 const LATENCY_BOUNDS = doublingBounds(0.000_05, 20);
 
-/** Number of Float64 elements that the counters of one route take. */
+/** Number of Float64 elements that the counters of one HTTP route take. */
 export const ROUTE_NUMBERS = STATUS_MAX + Histogram.size(LATENCY_BOUNDS);
 
 /** The request counts and the latency histogram of one route. */
 export class RouteCounts {
   readonly route: string;
   readonly method: string;
-  /** Number of requests by status. */
+  /** Number of requests to the route, by HTTP status. */
   readonly byStatus: Float64Array;
   readonly latency: Histogram;
   readonly numbers: Float64Array;
 
-  /** @param numbers Where the counts are stored: `ROUTE_NUMBERS` doubles, which other threads may read. */
+  /** @param numbers Where the route's request counts are stored: `ROUTE_NUMBERS` doubles, which other threads may read. */
   constructor(
     method: string,
     route: string,
@@ -33,7 +33,7 @@ export class RouteCounts {
     this.latency = new Histogram(LATENCY_BOUNDS, numbers.subarray(STATUS_MAX));
   }
 
-  /** Returns the sum of these counters and other threads' counters for the same route. */
+  /** Returns the sum of this thread's request counters for an HTTP route and those of other threads. */
   plus(others: readonly Float64Array[]): RouteCounts {
     const sum = this.numbers.slice();
     for (const numbers of others)
@@ -42,7 +42,7 @@ export class RouteCounts {
   }
 }
 
-/** Counts the requests of one route. */
+/** Counts the requests of one HTTP route, and measures their latency. */
 export class RouteStats extends RouteCounts {
   readonly #trace: LoopTrace;
   readonly #number: number;
@@ -53,20 +53,20 @@ export class RouteStats extends RouteCounts {
     this.#number = trace.numberOf(`${method} ${route}`);
   }
 
-  /** Marks the start of a request. @returns the time, as `Bun.nanoseconds()`. */
+  /** Marks the start of an HTTP request. @returns the start time, as `Bun.nanoseconds()`. */
   begin(): number {
     this.#trace.request(this.#number);
     return Bun.nanoseconds();
   }
 
-  /** Counts one request. @param startedNs The result of `begin`. */
+  /** Counts one finished HTTP request and records its latency. @param startedNs The result of `begin`. */
   count(status: number, startedNs: number): void {
     this.byStatus[status] = (this.byStatus[status] as number) + 1;
     this.latency.record((Bun.nanoseconds() - startedNs) / 1e9);
   }
 }
 
-/** Records and bytes of values that were written to and read from one topic since the start. */
+/** Number of records, and bytes of their values, that were written to and read from one topic since the node started. */
 export class TopicTraffic {
   recordsIn = 0;
   bytesIn = 0;
@@ -74,7 +74,7 @@ export class TopicTraffic {
   bytesOut = 0;
 }
 
-/** Number of topics below which counters of deleted topics are not cleaned up. */
+/** The traffic counters of deleted topics are cleaned up only when at least this many topics have counters. */
 const TRAFFIC_MIN = 100;
 
 /** All HTTP counters. Metrics read them at each scrape. */
@@ -82,9 +82,9 @@ export class HttpStats {
   readonly #routes = new Map<string, RouteStats>();
   readonly #traffic = new Map<number, TopicTraffic>();
   #trafficMax = TRAFFIC_MIN;
-  /** The ids of all existing topics. */
+  /** Returns the ids of all existing topics, so that the traffic counters of deleted topics can be removed. */
   topicIds: () => Iterable<number> = () => this.#traffic.keys();
-  /** Number of open tails. */
+  /** Number of open tails (streaming reads). */
   tailReaders = 0;
   /** Number of running queries and joins. */
   streams = 0;
@@ -93,7 +93,7 @@ export class HttpStats {
   readonly #trace: LoopTrace;
   readonly #memoryOf: (method: string, path: string) => Float64Array | undefined;
 
-  /** @param memoryOf Returns where the counts of a route are stored; undefined: in memory of its own. */
+  /** @param memoryOf Returns the shared memory for a route's request counts; undefined: the route allocates its own. */
   constructor(
     trace: LoopTrace,
     memoryOf: (method: string, path: string) => Float64Array | undefined = () => undefined,
@@ -102,7 +102,7 @@ export class HttpStats {
     this.#memoryOf = memoryOf;
   }
 
-  /** The counters of a route, created at its first use. */
+  /** The request counters of an HTTP route, created at their first use. */
   route(method: string, path: string): RouteStats {
     const key = `${method} ${path}`;
     const stats =
@@ -112,12 +112,12 @@ export class HttpStats {
     return stats;
   }
 
-  /** The counts of all routes. */
+  /** The request counts of all HTTP routes. */
   get routes(): Iterable<RouteCounts> {
     return this.#routes.values();
   }
 
-  /** The counters of a topic, created at their first use. */
+  /** The traffic counters of a topic, created at their first use. */
   traffic(topicId: number): TopicTraffic {
     const known = this.#traffic.get(topicId);
     if (known !== undefined) return known;
@@ -127,12 +127,12 @@ export class HttpStats {
     return traffic;
   }
 
-  /** Number of topics with counters. */
+  /** Number of topics that have traffic counters. */
   get topicCount(): number {
     return this.#traffic.size;
   }
 
-  /** Removes the counters of deleted topics, each time the number of counters has doubled. */
+  /** Removes the traffic counters of deleted topics, each time the number of counters has doubled. */
   #forgetDeleted(): void {
     const live = new Set(this.topicIds());
     for (const topicId of this.#traffic.keys())

@@ -9,7 +9,7 @@ import { invalidParameter } from "./schemas/check.ts";
 import type { SourceRequest } from "./schemas/stream-source.ts";
 import type { OpenSource } from "./stream-source.ts";
 
-/** The refusal of a request for more rows than a JSON reply may have; undefined when it may have them. */
+/** Returns a refusal if a query asks for more rows than a JSON reply may have; otherwise undefined. */
 export const tooManyRows = (form: ReplyForm, parameter: string, rows = 0): Refusal | undefined =>
   form === "lines" || rows <= limits.STREAM_ROWS_MAX
     ? undefined

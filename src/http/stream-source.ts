@@ -32,7 +32,7 @@ export async function openSource(
   const topic = found.value;
   const partitions =
     topic === undefined ? [] : partitionsOf(topic, partition === "*" ? undefined : partition);
-  // The topic may have got more partitions since a reply returned these offsets.
+  // Fewer offsets than partitions are allowed: the topic may have gained partitions since an earlier reply returned the offsets.
   if (topic !== undefined && Array.isArray(offset) && offset.length > partitions.length)
     return fail(
       invalidParameter(
@@ -73,8 +73,8 @@ export async function openSource(
 }
 
 /**
- * The requested first offset of the partition with this index. A single offset above 0 belongs to the first partition, because
- * the offsets of different partitions have nothing to do with each other.
+ * The offset at which a query starts in the partition with this index. A single offset above 0 applies only to the first
+ * partition, because the offsets of different partitions are unrelated.
  */
 function offsetAt(
   starts: number | readonly number[] | undefined,
@@ -84,7 +84,7 @@ function offsetAt(
   return index === 0 || starts <= 0 ? starts : undefined;
 }
 
-/** The offset after the last one that a group has committed. */
+/** The offset after the last offset that a consumer group has committed. */
 function committedEnd(
   { broker }: HttpServices,
   topic: TopicView | undefined,

@@ -2,7 +2,7 @@
 
 const streamed = new WeakSet<Response>();
 
-/** A reply with a stream as its body. */
+/** Creates an HTTP reply with a stream as its body. */
 export function streamedReply(
   body: ReadableStream<Uint8Array> | null,
   init: ResponseInit,
@@ -12,5 +12,5 @@ export function streamedReply(
   return reply;
 }
 
-/** Whether the body of a reply is still being produced. */
+/** Whether an HTTP reply has a streamed body, which is produced while the client reads it. */
 export const isStreamed = (reply: Response): boolean => streamed.has(reply);

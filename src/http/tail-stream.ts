@@ -1,4 +1,4 @@
-// The records of one or of all partitions of a topic as a stream of Server-Sent Events or of lines.
+// Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
 
 import type { RecordBatch, TopicView } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
@@ -10,23 +10,23 @@ import { partitionsOf, readGate, recordsGate } from "./lookup.ts";
 import { endWriter, RecordWriter } from "./record-writer.ts";
 import type { HttpServices } from "./services.ts";
 
-/** `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only the values, one per line. */
+/** Output format of a record stream. `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only values, one per line. */
 export type TailForm = "events" | "lines" | "raw";
 
-/** The parameters of a tail: the topic and partition to follow, and the output format. */
+/** The parameters of a tail (streaming read): the topic and partition to follow, and the output format. */
 export interface TailRequest {
   readonly name: string;
-  /** The partition to follow. Undefined: all partitions. */
+  /** The partition whose records are streamed. Undefined: all partitions. */
   readonly partition: number | undefined;
   readonly form: TailForm;
   readonly isBase64: boolean;
 }
 
-/** Where a tail starts. */
+/** The topic and offsets at which a tail (streaming read) starts. */
 export interface TailStart {
-  /** The topic to follow. Undefined: it does not exist yet, and will be read from its first record on. */
+  /** The topic whose records are streamed. Undefined: the topic does not exist yet, and will be read from its first record on. */
   readonly topic: TopicView | undefined;
-  /** The next offset of each partition that the tail reads. */
+  /** The first offset to stream from each partition. */
   readonly offsets: readonly number[];
 }
 
@@ -50,9 +50,9 @@ const offsetsText = (offsets: readonly number[]): string =>
 export class TailSource implements StreamSource {
   readonly #services: HttpServices;
   readonly #request: TailRequest;
-  /** The topic to follow; undefined until it exists. */
+  /** The topic whose records are streamed; undefined until the topic exists. */
   #topic: TopicView | undefined;
-  /** The next offset of each partition that the tail reads. */
+  /** The next offset to stream from each partition. */
   #offsets: number[];
   /** Index in `#offsets` of the next partition to read, in round-robin order. */
   #turn = 0;
@@ -85,9 +85,9 @@ export class TailSource implements StreamSource {
     const reason = this.#reasonToEnd();
     if (reason !== undefined) return this.#end(reason);
     const topic = this.#topic;
-    // One record can wake thousands of tails, each of which looks at all partitions.
+    // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
     const next = topic && (await this.#services.reading.run(() => this.#nextPart(topic)));
-    // Retention deleted records before the client read them. The client gets the first offset when it resumes.
+    // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
     if (next === "removed") return this.#end("offset_out_of_range");
     if (topic === undefined || next === undefined) return undefined;
     await this.#services.replyMemory.room();
@@ -95,7 +95,7 @@ export class TailSource implements StreamSource {
     return typeof piece === "string" ? this.#end(piece) : (piece ?? "look again");
   }
 
-  /** The next partition that has records, as an index in `#offsets`. `removed`: its next record was deleted. */
+  /** The next partition that has records to stream, as an index in `#offsets`. `removed`: the partition's next record was deleted. */
   #nextPart(topic: TopicView): number | undefined | "removed" {
     const { length } = this.#offsets;
     for (let i = 0; i < length; i++) {
@@ -112,7 +112,7 @@ export class TailSource implements StreamSource {
     return this.#request.partition ?? part;
   }
 
-  /** The next chunk, or the reason why it cannot be read. */
+  /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
   async #read(
     topic: TopicView,
     part: number,
@@ -125,7 +125,7 @@ export class TailSource implements StreamSource {
     }
   }
 
-  /** Looks up the topic, and returns the reason why the stream must end; undefined when it can continue. */
+  /** Looks up the streamed topic, and returns the reason why the stream must end; undefined when the stream can continue. */
   #reasonToEnd(): string | undefined {
     const services = this.#services;
     const { name, partition } = this.#request;
@@ -139,7 +139,7 @@ export class TailSource implements StreamSource {
       this.#offsets = [];
     }
     if (found?.id !== this.#topic.id) return TOPIC_DELETED;
-    // Partitions that are new to this tail, of a new or extended topic, are read from their first record on.
+    // Partitions that are new to this stream, because the topic was created or extended, are read from their first record on.
     for (const added of partitionsOf(found, partition).slice(this.#offsets.length))
       this.#offsets.push(services.broker.partition(found.id, added).startOffset);
     if (services.lifecycle.isStopping) return "stopping";
@@ -163,13 +163,13 @@ export class TailSource implements StreamSource {
       : broker.onRecords(this.#topic.id, partition, this.#offsets[0] ?? 0, wake);
   }
 
-  /** Builds the next chunk of a tail, starting with the partition at index `part`; undefined when there are no records. */
+  /** Builds the next chunk of a record stream, starting with the partition at index `part`; undefined when there are no records. */
   #piece(topic: TopicView, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
     return this.#fill(topic, writer, part);
   }
 
-  /** Fills a chunk with records of one partition after the other. */
+  /** Fills a chunk of the stream with records, one partition after the other. */
   #fill(
     topic: TopicView,
     writer: RecordWriter,
@@ -194,7 +194,7 @@ export class TailSource implements StreamSource {
               return next === undefined ? this.#finish(writer) : this.#fill(topic, writer, next);
             }),
           (error: unknown) => {
-            // Send the records before the damaged one first. The next chunk starts at the damaged record.
+            // Send the records before the damaged record first. The stream's next chunk starts at the damaged record.
             if (error instanceof DamagedRecords && writer.length > 0) return this.#finish(writer);
             throw error;
           },
@@ -206,7 +206,7 @@ export class TailSource implements StreamSource {
     }
   }
 
-  /** Writes records of a partition. Returns the partition that continues the chunk; undefined when the chunk is complete. */
+  /** Writes a partition's records into the stream's chunk. Returns the partition to continue with; undefined when the chunk is complete. */
   #append(
     topic: TopicView,
     writer: RecordWriter,
@@ -246,8 +246,8 @@ export class TailSource implements StreamSource {
   }
 
   /**
-   * The id of an event: its offset, or the next offsets of all partitions. With many partitions that would be longer than most
-   * records, so only the end of a chunk has it.
+   * The id of a server-sent event: its record's offset, or the next offsets of all partitions. With many partitions that
+   * id would be longer than most records, so it is sent only at the end of a chunk.
    */
   #idOf(offset: number): string | undefined {
     if (this.#request.partition !== undefined) return `${offset}`;
@@ -256,7 +256,7 @@ export class TailSource implements StreamSource {
   }
 
   #finish(writer: RecordWriter): Uint8Array | undefined {
-    // An event without data only sets the id with which a client reconnects.
+    // A server-sent event without data only sets the id with which a client reconnects.
     if (this.#request.form === "events" && writer.length > 0 && this.#idOf(0) === undefined)
       writer.text(`id: ${offsetsText(this.#offsets)}\n\n`);
     const piece = writer.length === 0 ? undefined : writer.copy();

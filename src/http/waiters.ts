@@ -1,8 +1,8 @@
-// The table of writes that wait for the broker: one function and a few numbers per slot, in plain arrays.
+// The table of HTTP writes that wait for their outcome from the broker: one function and a few numbers per slot, in plain arrays.
 // A slot that timed out stays reserved until the broker completes it, so that a late completion cannot reach another request.
-// A completion can have two steps: the write is committed, and later synced on as many nodes as requested. If the wait times
-// out in between, the client gets the known outcome and the slot is abandoned. An abandoned slot is reused, under a new number,
-// only when no other slot is free. So nodes that are down for long cannot fill the table.
+// A completion can have two steps: the write is committed, and later synced on as many nodes as requested. If the wait
+// times out in between, the client gets the known outcome and the slot is abandoned. An abandoned slot is reused, under a
+// new id, only when no other slot is free. So nodes that are down for long cannot fill the table.
 
 import { type Config, limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
@@ -15,7 +15,7 @@ import { type ReplyMaker, singleReply } from "./replies.ts";
 import type { RouteStats, TopicTraffic } from "./stats.ts";
 import { notConfirmed } from "./write-deadlines.ts";
 
-/** The write is committed, but not yet synced on as many nodes as requested. */
+/** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
 const SYNCED_LATER = 2;
 
 /** Bits in the id of a waiting write. The broker stores 31 bits: the remaining ones identify the thread. */
@@ -27,7 +27,7 @@ const GENERATION_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
 
 assert(limits.WAITERS_MAX <= SLOT_MASK, "Every slot must have a number");
 
-/** The slot of a waiter: a number below the limit of waiting writes. */
+/** The table slot in the id of a waiting write: a number below the limit of waiting writes. */
 export const slotOf = (waiter: number): number => waiter & SLOT_MASK;
 
 type Resolve = (reply: Response) => void;
@@ -38,10 +38,10 @@ const handOut = (resolve: Resolve): void => {
   handedOut = resolve;
 };
 
-/** The table of waiting writes, with one slot each. The broker reports completions to it. */
+/** The table of HTTP writes that wait for their outcome, with one slot each. The broker reports the outcomes to this table. */
 export class Waiters implements ProduceSink {
   submittedMs = 0;
-  /** Maximum number of writes that may wait in this table. */
+  /** Maximum number of writes that may wait for their outcome on this thread. */
   readonly waitersMax: number;
   readonly #admission: Admission;
   readonly #alarms: Alarms;
@@ -50,21 +50,21 @@ export class Waiters implements ProduceSink {
   readonly #requests: (Request | undefined)[] = [];
   readonly #stats: (RouteStats | undefined)[] = [];
   readonly #free: number[] = [];
-  /** When the wait times out, as `Bun.nanoseconds()`; 0: never. */
+  /** When each waiting write times out, as `Bun.nanoseconds()`; 0: never. */
   readonly #deadlines: number[] = [];
   readonly #reserved: number[] = [];
   readonly #makers: ReplyMaker[] = [];
-  /** Additional fields of the reply, each after a comma. */
+  /** Additional JSON fields for each waiting write's reply, each field after a comma. */
   readonly #notes: string[] = [];
-  /** Whether the reply includes timing fields. */
+  /** For each waiting write, whether its reply includes timing fields. */
   readonly #hasTiming: boolean[] = [];
   readonly #startedNs: number[] = [];
   readonly #parsedNs: number[] = [];
   readonly #takenNs: number[] = [];
   readonly #traffic: (TopicTraffic | undefined)[] = [];
-  /** Whether the broker has the request and will complete it. */
+  /** For each waiting write, whether it was submitted to the broker, which will report its outcome. */
   readonly #isTaken: boolean[] = [];
-  /** Whether the write is committed, and waits until more nodes have synced it. */
+  /** For each waiting write, whether it is committed and only waits until more nodes have synced it. */
   readonly #isStored: boolean[] = [];
   readonly #firstOffsets: number[] = [];
   readonly #counts: number[] = [];
@@ -72,7 +72,7 @@ export class Waiters implements ProduceSink {
   readonly #raftIndexes: number[] = [];
   readonly #duplicates: number[] = [];
   readonly #generations: number[] = [];
-  /** Slots whose client already has its reply, while the broker will still complete them. Oldest first. */
+  /** Slots of writes whose client already has its reply, but whose outcome the broker will still report. Oldest first. */
   readonly #abandoned = new Set<number>();
   #open = 0;
   #isSweeping = false;
@@ -81,7 +81,7 @@ export class Waiters implements ProduceSink {
     readonly admission: Admission;
     readonly alarms: Alarms;
     readonly errors: ErrorReplies;
-    /** Limit of waiting writes on this thread. Undefined: all writes of the node wait here. */
+    /** Limit of waiting writes on this thread. Undefined: all writes of the node wait on this thread. */
     readonly waitersMax?: number;
   }) {
     this.waitersMax = services.waitersMax ?? limits.WAITERS_MAX;
@@ -90,18 +90,18 @@ export class Waiters implements ProduceSink {
     this.#errors = services.errors;
   }
 
-  /** Number of requests whose outcome is not known yet. */
+  /** Number of write requests whose outcome is not known yet. */
   get size(): number {
     return this.#open;
   }
 
-  /** Whether the table has room for another waiting write. */
+  /** Whether the table of waiting writes has a slot for another write. */
   get hasRoom(): boolean {
     return this.#open < this.waitersMax;
   }
 
   /**
-   * Opens a slot. The slot takes over `reserved` bytes of admission memory and releases them.
+   * Allocates a table slot for a write request. The slot takes over `reserved` bytes of request-body memory, and releases them later.
    * @param timeoutMs Milliseconds until the request is answered without an outcome.
    */
   open(
@@ -151,24 +151,24 @@ export class Waiters implements ProduceSink {
     return oldest;
   }
 
-  /** A promise for the reply. Must be called once per slot. */
+  /** Returns the promise for the HTTP reply of a waiting write. Must be called once per slot. */
   reply(slot: number): Promise<Response> {
     const promise = new Promise(handOut);
     this.#resolves[slot] = handedOut;
     return promise;
   }
 
-  /** Whether a client still waits for this slot. */
+  /** Whether the client of the write in this slot still waits for its reply. */
   isWaiting(slot: number): boolean {
     return this.#resolves[slot] !== undefined;
   }
 
-  /** Restarts the timeout: it ends `timeoutMs` from now. */
+  /** Restarts the timeout of a waiting write, so that it ends `timeoutMs` from now. */
   extend(slot: number, timeoutMs: number): void {
     this.#deadlines[slot] = Bun.nanoseconds() + timeoutMs * 1e6;
   }
 
-  /** Disables the timeout while the slot waits for an operation with a timeout of its own. */
+  /** Disables the timeout of a write while it waits for an operation that has its own timeout. */
   suspend(slot: number): void {
     this.#deadlines[slot] = 0;
   }
@@ -178,7 +178,7 @@ export class Waiters implements ProduceSink {
     this.#reserved[slot] = (this.#reserved[slot] as number) + reserved;
   }
 
-  /** Adds fields to a successful reply, each after a comma. */
+  /** Adds JSON fields to the success reply of a waiting write, each field after a comma. */
   add(slot: number, fields: string): void {
     this.#notes[slot] = fields;
   }
@@ -191,9 +191,9 @@ export class Waiters implements ProduceSink {
   }
 
   /**
-   * Marks the slot as submitted: the broker will complete it, or the caller calls `close`.
-   * @param traffic Counters of the topic, if the request has one.
-   * @returns the waiter number for the broker.
+   * Marks a waiting write as submitted: the broker will report its outcome, or else the caller calls `close`.
+   * @param traffic Traffic counters of the topic, if the request has a topic.
+   * @returns the id by which the broker refers to the waiting write.
    */
   taken(slot: number, traffic: TopicTraffic | undefined): number {
     this.#isTaken[slot] = true;
@@ -254,14 +254,14 @@ export class Waiters implements ProduceSink {
   refused(waiter: number, refusal: Refusal): void {
     const slot = slotOf(waiter);
     if (!this.#isOwed(slot, waiter)) return;
-    // A write that is known to be committed is not refused, even if other nodes did not sync it.
+    // A write that is known to be committed gets a success reply, even if not all requested nodes have synced it.
     if (this.#isStored[slot] === true) this.#answerStored(slot);
     else if (this.#resolves[slot] !== undefined)
       this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
     this.#release(slot);
   }
 
-  /** Answers all submitted requests with the outcome known so far, because the node is stopping. */
+  /** Answers all submitted writes with the outcome known so far, because the node is stopping. */
   endAll(): void {
     for (let slot = 0; slot < this.#isTaken.length; slot++) {
       if (this.#isTaken[slot] !== true || this.#resolves[slot] === undefined) continue;
@@ -270,14 +270,14 @@ export class Waiters implements ProduceSink {
     }
   }
 
-  /** Whether the completion belongs to the current generation of the slot. */
+  /** Whether an outcome from the broker belongs to the write that now occupies the slot, and not to an earlier, timed-out write. */
   #isOwed(slot: number, waiter: number): boolean {
     if (waiter >>> SLOT_BITS !== this.#generations[slot]) return false;
     assert(this.#isTaken[slot] === true, `Slot ${slot} must be completed only once`);
     return true;
   }
 
-  /** Answers that the write is committed, but not synced on as many nodes as requested. */
+  /** Tells the client that its write is committed, but not synced on as many nodes as requested. */
   #answerStored(slot: number): void {
     if (this.#resolves[slot] === undefined) return;
     const maker = this.#makers[slot] as ReplyMaker;
@@ -293,7 +293,7 @@ export class Waiters implements ProduceSink {
     this.#answer(slot, reply);
   }
 
-  /** The last fields of a reply: the added fields, and the timing in microseconds if requested. */
+  /** The last JSON fields of a write's reply: those that the route added, and the timing in microseconds if requested. */
   #more(slot: number): string {
     const notes = this.#notes[slot] as string;
     return this.#hasTiming[slot] === true ? notes + this.#timing(slot) : notes;
@@ -303,9 +303,9 @@ export class Waiters implements ProduceSink {
     const now = Bun.nanoseconds();
     const started = this.#startedNs[slot] as number;
     const parsed = this.#parsedNs[slot] as number;
-    // The broker completed the request within the call: count all remaining time as `produce_us`.
+    // If the broker completed the write synchronously, count all remaining time as `produce_us` in the reply's timing.
     const taken = (this.#takenNs[slot] as number) || now;
-    // Clamp the submit time: a request that needed no disk write of its own may have waited for an earlier one.
+    // Clamp the time of the disk submission: a request that needed no disk write of its own may have waited for an earlier write.
     const submitted = Math.min(Math.max(this.submittedMs * 1e6, taken), now);
     const micros = (from: number, to: number): number =>
       Math.max(0, Math.round((to - from) / 1000));
@@ -330,7 +330,7 @@ export class Waiters implements ProduceSink {
     this.#free.push(slot);
   }
 
-  /** Frees everything but the number of the slot: the client has its reply, and a later completion cannot change it. */
+  /** Frees the resources of an answered write, but keeps its slot reserved, so that a late outcome from the broker changes nothing. */
   #abandon(slot: number): void {
     if (this.#abandoned.has(slot)) return;
     this.#letGo(slot);
@@ -347,7 +347,7 @@ export class Waiters implements ProduceSink {
     this.#open -= 1;
   }
 
-  /** Answers requests that timed out. It reads only numbers: 100,000 slots take 0.1 ms. */
+  /** Answers the waiting writes that have timed out. The scan reads only numbers: 100,000 slots take 0.1 ms. */
   readonly #sweep = (): boolean => {
     const now = Bun.nanoseconds();
     for (let slot = 0; slot < this.#deadlines.length; slot++) {
@@ -366,7 +366,7 @@ export class Waiters implements ProduceSink {
       this.#abandon(slot);
       return;
     }
-    // Before the broker has the request, nothing is written, and the code that reads the body still owns the slot.
+    // If a write times out before the broker has it, nothing was written, and the code that reads the request body still owns its slot.
     const refusal = this.#isTaken[slot]
       ? notConfirmed()
       : refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {

@@ -20,7 +20,7 @@ export const tooManyReaders = (): Refusal =>
   refuse("overloaded", `More than ${limits.TAIL_READERS_MAX} readers wait for records`);
 
 /**
- * Waits until there may be new data, or until waiting must end.
+ * Long poll: waits until there may be new data, the wait times out, the client disconnects, or the node stops.
  * @param subscribe Asks the broker to call `wake`, and returns a function that cancels the call.
  */
 export function longPoll(

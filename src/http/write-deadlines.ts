@@ -1,6 +1,6 @@
-// Limits the waiting time of writes without a slot in `Waiters`: topics, commits, retention rules, cluster changes. Without
-// a majority the log may accept such a write and never commit it; the client then gets a `timeout` with an unknown outcome.
-// All waits share one timer.
+// Enforces the timeout of writes that do not use the `Waiters` table: changes of topics, offset commits, retention rules,
+// cluster changes. Without a quorum, the leader may accept such a write and never commit it; the client then gets a
+// `timeout` with an unknown outcome. All waits share one timer.
 
 import { fail, type Result } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -25,12 +25,12 @@ export class WriteDeadlines {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Number of waiting writes. */
+  /** Number of writes whose timeout is running while they wait to be committed. */
   get size(): number {
     return this.#waits.size;
   }
 
-  /** Returns the outcome of `write`, or after the timeout `timeout` with an unknown outcome. Rejects when `write` does. */
+  /** Returns the outcome of `write`, or the error `timeout` with an unknown outcome if `write` takes too long. Rejects when `write` does. */
   bound<T>(
     write: Promise<Result<T, Refusal>>,
     timeoutMs = this.#timeoutMs,

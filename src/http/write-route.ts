@@ -1,7 +1,6 @@
-// The common part of writes with a body: guard, memory for the body, and a slot that waits for the broker. The route
-// handles the body.
-// This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of
-// the reply.
+// The common part of write routes with a request body: checks the token, reserves memory for the body, and allocates a
+// slot in the table of waiting writes. Each route's handler then processes the body.
+// This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of the reply.
 
 import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -13,12 +12,12 @@ import { failed, type Params, type Route, type RouteDoc, revealsState } from "./
 import type { WriteServices } from "./services.ts";
 import type { RouteStats } from "./stats.ts";
 
-/** A request with its complete body. */
+/** An HTTP write request with its complete body. */
 export interface WriteCall {
   readonly request: Request;
   readonly params: Params;
   readonly body: Uint8Array;
-  /** The permissions of the token; undefined only before admission. */
+  /** The permissions of the request's token; undefined only before the request is admitted. */
   readonly grant: Grant | undefined;
   /** Runs the route's handler on this request again, after the handler had to wait for another operation. */
   readonly again: () => void;
@@ -27,13 +26,13 @@ export interface WriteCall {
 /** The route-specific part of handling a write request. */
 export interface WriteHandler {
   readonly bodyBytesMax: number;
-  /** Name of the body for the error message when it is too large. */
+  /** What the error message calls the request body when it is too large. */
   readonly bodyName: string;
   /** Why the token does not permit access to the topic or namespace in the path; undefined when it does. */
   refusalOf(grant: Grant | undefined, params: Params): Refusal | undefined;
   /**
-   * Submits the request to the broker. Undefined: the broker accepted it and will complete the slot. `later`: the handler
-   * itself ends the slot, or calls `again`.
+   * Submits a write request to the broker. Returns undefined if the broker accepted the write and will report its outcome.
+   * Returns `later` if the handler will itself answer the request, or call `again`.
    */
   take(slot: number, call: WriteCall): Refusal | "later" | undefined;
 }
@@ -44,7 +43,7 @@ export function writeRoute(services: WriteServices, doc: RouteDoc, handler: Writ
   return { ...doc, serve: (request, params) => writes.serve(request, params) };
 }
 
-/** Handles the requests of one route. */
+/** Handles the requests of one write route. */
 class Writes {
   readonly #services: WriteServices;
   readonly #stats: RouteStats;
@@ -72,7 +71,7 @@ class Writes {
     const encoding = headers.get("content-encoding");
     const packing = encoding === null ? undefined : packingOf(encoding);
     if (packing?.ok === false) return this.#refuse(packing.error, request, startedNs);
-    // The size of a compressed body is known only after decompression.
+    // The size of a compressed request body is known only after decompression.
     const declared = packing?.value === undefined ? length : -1;
     if (!waiters.hasRoom) {
       return this.#refuse(
@@ -104,7 +103,7 @@ class Writes {
     }
     const reply = this.#services.errors.reply(refusal, request);
     this.#stats.count(reply.status, startedNs);
-    // An overloaded node does not read the rest of the body.
+    // An overloaded node refuses the request without reading the rest of its body.
     return refusal.code === "overloaded" ? reply : afterBody(this.#services.alarms, request, reply);
   }
 
@@ -129,14 +128,14 @@ class Writes {
     );
   }
 
-  /** The client disconnected before the end of the body, so no reply is possible. */
+  /** Handles a client that disconnected before it had sent the whole request body. No reply is possible. */
   #gone(slot: number, error: unknown): void {
     this.#services.logger.debug("body_not_received", { error: String(error) });
     this.#services.waiters.refuse(slot, bodyCutOff());
   }
 
   /**
-   * The body has arrived. Everything else happens in this turn of the event loop.
+   * Handles a write request whose body has arrived, without yielding to the event loop.
    * @param isSettled This node is known to have applied everything that was committed when the request arrived.
    */
   #take(
@@ -166,8 +165,8 @@ class Writes {
   }
 
   /**
-   * The topic or partition seems to be missing. A node that lags or is no longer the leader must not report that, so
-   * confirm leadership and look again.
+   * Handles a write whose topic or partition seems to be missing. A node that lags or is no longer the leader must not
+   * report that, so it confirms its leadership and looks again.
    */
   #settle(slot: number, again: () => void): void {
     const { broker, config, waiters } = this.#services;

@@ -6,7 +6,10 @@ import { loadLibc } from "./ffi-libc.ts";
 
 const SCHED_BATCH = 3;
 const ATTRIBUTES_BYTES = 48;
-/** Time slice, above the default of at most 3 ms. Since Linux 6.12, a waking thread preempts one with a longer slice. */
+/**
+ * Scheduler time slice of a query process, above the default of at most 3 ms. Since Linux 6.12, a waking thread preempts a
+ * thread with a longer slice.
+ */
 const SLICE_NS = 10_000_000n;
 
 /**
@@ -21,7 +24,7 @@ export function scheduleAsBatch(): void {
   attributes.setBigUint64(24, SLICE_NS, true);
   try {
     attributes.setInt32(16, getPriority(), true);
-    // New threads inherit the attributes.
+    // New threads inherit the scheduling policy of the thread that creates them.
     for (const thread of readdirSync("/proc/self/task"))
       loadLibc().schedule(Number(thread), attributes);
   } catch {

@@ -1,4 +1,4 @@
-// The clocks of this machine. Timers and the monotonic clock stand still while the machine is suspended, so that time is
+// The clocks of this machine. Timers and the monotonic clock stand still while the machine is suspended, so the time in suspension is
 // measured separately.
 
 import { loadLibc } from "./ffi-libc.ts";
@@ -10,7 +10,7 @@ export const systemClock = () => ({
   suspendedMs: suspensionClock(),
 });
 
-/** Returns a function for the milliseconds that the machine was suspended since it booted; 0 where libc cannot be called. */
+/** Returns a clock: the milliseconds for which the machine was suspended since it booted; 0 where libc cannot be called. */
 function suspensionClock(): () => number {
   try {
     return loadLibc().suspendedMs;

@@ -3,7 +3,7 @@
 
 import { openSync } from "node:fs";
 
-/** Milliseconds for which a worker thread waits for a free descriptor, and between two of its attempts. */
+/** Maximum milliseconds that a worker thread waits for a free file descriptor, and the delay between its attempts. */
 const WAIT_MS_MAX = 30_000;
 const WAIT_STEP_MS = 10;
 
@@ -13,17 +13,17 @@ class SpareDescriptors {
   onShortage: () => void = () => undefined;
   readonly #open: number[] = [];
 
-  /** Number of spare descriptors that are open. */
+  /** Number of spare file descriptors that are held open in reserve. */
   get count(): number {
     return this.#open.length;
   }
 
-  /** Opens descriptors until `count` are spare, or until the process can open no more. */
+  /** Opens file descriptors until the reserve has `count` of them, or until the process can open no more. */
   fill(count: number): void {
     try {
       while (this.#open.length < count) this.#open.push(openSync("/dev/null", "r"));
     } catch {
-      // The node can run with fewer spare descriptors.
+      // A failed open is no error: the node can run with fewer spare file descriptors.
     }
   }
 
@@ -33,7 +33,7 @@ class SpareDescriptors {
   }
 }
 
-/** The spare descriptors of this process. */
+/** The file descriptors that this process holds in reserve, so that connections cannot take them from the log. */
 export const spareDescriptors = new SpareDescriptors();
 
 /** Whether an operation failed because the process has no free file descriptor. */
@@ -57,6 +57,6 @@ export function withDescriptor<T>(open: () => T): T {
   }
 }
 
-/** Like `openSync`, but survives a burst of connections that has taken all descriptors. */
+/** Like `openSync`, but tries again if a burst of connections has taken all file descriptors. */
 export const openDescriptor = (path: string, flags: string, mode?: number): number =>
   withDescriptor(() => openSync(path, flags, mode));

@@ -13,9 +13,9 @@ export interface OpenedDisk {
   readonly disk: WatchingDisk;
   /** Why this disk backend was chosen, as one sentence for the node's log. */
   readonly reason: string;
-  /** Where liburing was loaded from; undefined: it was not loaded. */
+  /** Where liburing was loaded from; undefined if it was not loaded. */
   readonly liburing: string | undefined;
-  /** Whether an io_uring could be set up and works; undefined: not tried. */
+  /** Whether an io_uring could be set up and works; undefined if the node did not try io_uring. */
   readonly isRingUsable: boolean | undefined;
 }
 
@@ -23,9 +23,9 @@ export interface OpenedDisk {
 export type DiskFacts = Omit<OpenedDisk, "disk"> & { readonly kind: string };
 
 /**
- * Opens the disk of a data directory, which must exist and be locked (see `lockDirectory`).
+ * Opens a disk backend for a data directory, which must exist and be locked (see `lockDirectory`).
  * @param options.prefer `worker` does not use io_uring. `uring` and no value use it if it works: containers often forbid it,
- * and the worker gives the same guarantees.
+ * and the worker thread gives the same guarantees.
  */
 export async function openDisk(
   directory: string,
@@ -62,7 +62,7 @@ export async function openDisk(
   }
 }
 
-/** Opens the disk that a node would open, closes it again, and returns its description. `directory` must exist. */
+/** Opens the disk backend that a node would choose, closes it again, and returns its description. `directory` must exist. */
 export async function probeDisk(
   directory: string,
   options: { readonly prefer?: "uring" | "worker" | undefined } = {},
@@ -74,8 +74,8 @@ export async function probeDisk(
 }
 
 /**
- * ENOSYS: this kernel or emulator has no io_uring. EPERM, EACCES: forbidden, for example by Docker. ENOMEM: the limit of locked
- * memory.
+ * Explains why io_uring could not be set up. ENOSYS: this kernel or emulator has no io_uring. EPERM, EACCES: it is
+ * forbidden, for example by Docker. ENOMEM: the limit of locked memory is reached.
  */
 function explain(error: unknown): string {
   if (error instanceof RingError) return `Cannot set up an io_uring: ${errnoName(error.errno)}`;

@@ -1,6 +1,6 @@
-// The thread that may block: runs jobs for every disk, and appends for the disk without io_uring. Between jobs it watches the
-// event loop of the serving thread: another thread for that alone would take 4 MiB. This file is the entry of a worker thread:
-// `worker-client.ts` starts it, and no file imports it.
+// The worker thread for blocking file I/O: runs background jobs for every disk backend, and log appends where io_uring is
+// not used. Between jobs it is the watchdog of the serving thread's event loop: a separate watchdog thread would take 4
+// MiB. This file is the thread's entry point: `worker-client.ts` starts it, and no file imports it.
 
 import { fdatasyncSync } from "node:fs";
 import { setPriority } from "node:os";
@@ -13,7 +13,7 @@ import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
 declare const self: Worker;
 
-/** At this nice value, a worker gets a third of the CPU time of the serving thread when both compete for one CPU. */
+/** At this nice value, a disk worker thread gets a third of the CPU time of the serving thread when both compete for one CPU. */
 const NICENESS = 5;
 
 const slabs = new Map<number, Uint8Array>();
@@ -43,8 +43,8 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>) => {
 };
 
 /**
- * On Linux, process id 0 stands for this thread alone. Where the system forbids the change, all threads run at the same
- * priority.
+ * Lowers the priority of the calling thread: on Linux, process id 0 stands for this thread alone. Where the system forbids
+ * the change, all threads run at the same priority.
  */
 function yieldToOthers(): void {
   try {
@@ -67,7 +67,7 @@ function job(order: Extract<ToWorker, { kind: "job" }>): JobResult {
   return runJob(files, order.job);
 }
 
-/** Answers even when the operation fails: the caller would otherwise wait for ever. */
+/** Runs a disk operation and replies to the serving thread, even if the operation fails: the caller would otherwise wait for ever. */
 function answer(token: number, act: string, run: () => JobResult | undefined): void {
   const reply = (message: FromWorker): void => self.postMessage(message);
   try {

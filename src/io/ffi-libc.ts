@@ -3,7 +3,7 @@
 
 import { dlopen, type Pointer, ptr, read } from "bun:ffi";
 
-/** The names of libc. musl's loader also accepts glibc's name; musl's own name is the fallback. */
+/** File names under which libc is loaded. musl's loader also accepts glibc's name; musl's own name is the fallback. */
 const LIBRARY_NAMES = [
   "libc.so.6",
   `libc.musl-${process.arch === "arm64" ? "aarch64" : "x86_64"}.so.1`,
@@ -33,7 +33,7 @@ const SYMBOLS = {
 /** System call number of sched_setattr(2), for which older versions of libc have no wrapper. */
 const SCHED_SETATTR = process.arch === "arm64" ? 274 : 314;
 
-// These Linux constants have the same values on x64 and arm64.
+// The following constants for Linux system calls have the same values on x64 and arm64.
 const LOCK_EX_NB = 2 | 4;
 const MFD_CLOEXEC = 1;
 const O_CLOEXEC = 0o200_0000;
@@ -62,7 +62,7 @@ const DROP_ALL = 0;
 
 /** The functions of libc that this module needs. Each call returns a descriptor or 0, or the negated error number. */
 export interface Libc {
-  /** Locks an open file for this process, without waiting. The kernel releases the lock when the process ends. */
+  /** Takes an exclusive lock on an open file, without waiting. The kernel releases the lock when the process ends. */
   lockExclusive(descriptor: number): number;
   /** Creates a file that exists in memory only. */
   createMemoryFile(name: string): number;
@@ -70,13 +70,13 @@ export interface Libc {
   connectPair(pair: Int32Array): number;
   /** Sends a short text to a unix socket that receives datagrams. A path with a leading `@` is an abstract address. */
   sendDatagram(path: string, text: string): number;
-  /** The port on which a descriptor listens for connections; 0 when it is something else. */
+  /** The port on which a socket listens for connections; 0 if the descriptor is not a listening socket. */
   listeningPort(descriptor: number): number;
   /** Accepts a connection that waits at a non-blocking listening socket. */
   accept(descriptor: number): number;
-  /** Makes the open descriptor `target` refer to the same file or socket as `source`, in one step. */
+  /** Atomically makes the open descriptor `target` refer to the same file or socket as `source`. */
   duplicate(source: number, target: number): number;
-  /** The port at the other end of a connection; 0 when the descriptor is something else. */
+  /** The remote port of a connected socket; 0 if the descriptor is not a network connection. */
   peerPort(descriptor: number): number;
   /** Sends a text of at most 1,000 bytes over a connection, if the kernel takes it at once. */
   sendNow(descriptor: number, text: string): number;
@@ -85,11 +85,11 @@ export interface Libc {
    * dropped attempt by itself. Open connections are not affected, since each has a socket of its own.
    */
   dropIncoming(descriptor: number, isDropped: boolean): number;
-  /** Allows other sockets of the same user to listen on the port of this one, if they set the same option. */
+  /** Sets `SO_REUSEPORT` on a socket: other sockets of the same user may listen on its port, if they also set the option. */
   sharePort(descriptor: number): number;
   /**
-   * Directs new connections to the `count` newest of the sockets that share a port, after `former` older ones. Once the older
-   * ones are closed, all others get connections.
+   * Among the sockets that share a port, directs new connections to the `count` sockets that follow the `former` oldest
+   * ones. Once the oldest sockets are closed, all remaining sockets get connections.
    */
   preferNewest(descriptor: number, former: number, count: number): number;
   /** Writes a line of at most 4,000 bytes if the descriptor accepts it within `withinMs` milliseconds; otherwise drops it. */
@@ -112,10 +112,10 @@ function portIn(address: DataView): number {
 const msAt = (times: DataView, at: number): number =>
   Number(times.getBigInt64(at, true)) * 1000 + Number(times.getBigInt64(at + 8, true)) / 1e6;
 
-/** A classic BPF program: pairs of operation and number. */
+/** A classic BPF program: a list of instructions, each an operation code and its operand. */
 type BpfProgram = readonly (readonly [number, number])[];
 
-/** Returns a `struct sock_fprog`: the number of instructions and their address. One `struct sock_filter` for each follows. */
+/** Encodes a BPF program as a `struct sock_fprog` (number and address of the instructions), followed by one `struct sock_filter` per instruction. */
 function encodeProgram(program: BpfProgram): DataView {
   const pinned = new DataView(new ArrayBuffer(1024));
   pinned.setUint16(0, program.length, true);
@@ -144,7 +144,7 @@ function load(): Libc {
   const { accept, dup3, getpeername, syscall } = symbols;
   const { poll, write, socket, sendto, close, clock_gettime, _exit, __errno_location } = symbols;
   const times = new DataView(new ArrayBuffer(1024));
-  // The error number is read right after the failed call, before another call can overwrite it.
+  // `errno` is read right after the failed libc call, before another call can overwrite it.
   const outcome = (result: number): number =>
     result >= 0 ? result : -read.i32(__errno_location() as Pointer);
   /** Attaches a BPF program to a socket. The socket option `option` selects what the program is used for. */
@@ -160,14 +160,14 @@ function load(): Libc {
       return outcome(memfd_create(ptr(bytes), MFD_CLOEXEC));
     },
     connectPair: (pair) => {
-      // The array needs its own ArrayBuffer: a small array lives in the garbage collector's heap and may move.
+      // An array passed to C needs its own ArrayBuffer: a small array lives in the garbage collector's heap and may move.
       const pinned = new Int32Array(new ArrayBuffer(1024));
       const result = outcome(socketpair(AF_UNIX, SOCK_STREAM_CLOEXEC_NONBLOCK, 0, ptr(pinned)));
       pair.set(pinned.subarray(0, 2));
       return result;
     },
     sendDatagram: (path, text) => {
-      // struct sockaddr_un: the family, then the path. An abstract address begins with a zero byte. Then the text.
+      // The buffer holds a `struct sockaddr_un` (family, then path), then the text to send. An abstract address begins with a zero byte.
       const pinned = new Uint8Array(new ArrayBuffer(1024));
       pinned[0] = AF_UNIX;
       const place = new TextEncoder().encodeInto(path, pinned.subarray(2, 110));
@@ -220,7 +220,7 @@ function load(): Libc {
         [BPF.returnResult, 0],
       ]),
     writeSoon: (descriptor, line, withinMs) => {
-      // struct pollfd, then the line. A pipe that is ready for writing accepts 4,096 bytes without blocking (pipe(7)).
+      // The buffer holds a `struct pollfd`, then the line to write. A writable pipe accepts 4,096 bytes without blocking (pipe(7)).
       const pinned = new DataView(new ArrayBuffer(8192));
       pinned.setInt32(0, descriptor, true);
       pinned.setInt16(4, POLLOUT, true);

@@ -17,26 +17,23 @@ export type UringLibrary = ReturnType<typeof openUringLibrary>;
 
 /**
  * Loads liburing from a path or by a name that the loader knows.
- * @throws Error when there is none or it lacks a function.
+ * @throws Error when the library is not found or lacks a function.
  */
 export function openUringLibrary(path: string) {
   return dlopen(path, SYMBOLS).symbols;
 }
 
-/** Operation codes of submission entries. */
+/** Operation codes of io_uring submission entries. */
 export const OPERATION = { fsync: 3, read: 22, write: 23, send: 26 } as const;
 
-/** IOSQE_IO_HARDLINK: the next submission entry starts when this one has ended, even if this one failed. */
+/** IOSQE_IO_HARDLINK: the next io_uring submission entry starts when the flagged entry has ended, even if that entry failed. */
 export const ENTRY_HARD_LINK = 8;
-/** Syncs only the metadata that is needed to read the data back, not the timestamps. */
+/** io_uring flag that makes an fsync an fdatasync: it syncs only the metadata needed to read the data back, not the timestamps. */
 export const FSYNC_DATA_ONLY = 1;
 
 /** io_uring flag: a completion does not interrupt the thread, which sees it at its next system call. */
 export const SETUP_COOP_TASKRUN = 1 << 8;
-/**
- * Only one thread submits. Must not be combined with DEFER_TASKRUN: a linked SEND would wait for a call that this code never
- * makes.
- */
+/** io_uring flag: only one thread submits. Must not be combined with DEFER_TASKRUN: a linked SEND would wait for a call that this code never makes. */
 export const SETUP_SINGLE_ISSUER = 1 << 12;
 
 /**
@@ -56,7 +53,7 @@ const OFFSET_COMPLETIONS = 152;
 
 const TWO_TO_32 = 2 ** 32;
 
-/** Address of memory that does not move, such as the memory that `allocate` of a disk returns. */
+/** Returns the address of a buffer that cannot move in memory, such as a buffer from `Disk.allocate`. */
 export const addressOf = (memory: Uint8Array): number => ptr(memory);
 
 /** The error thrown when an io_uring cannot be set up. */
@@ -74,12 +71,12 @@ export class RingError extends Error {
 
 /** One io_uring instance, owned by one thread. */
 export class Ring {
-  /** Tag of the completion that `next` has taken. */
+  /** Tag (`user_data`) of the io_uring completion that `next` took last. */
   tag = 0;
-  /** Result of the completion that `next` has taken: a byte count, or the negated error number. */
+  /** Result of the io_uring completion that `next` took last: a byte count, or the negated error number. */
   result = 0;
   readonly #library: UringLibrary;
-  /** Holds `struct io_uring` itself, which must not move. */
+  /** The buffer for liburing's `struct io_uring`, which must not move in memory. */
   readonly #memory = new Uint8Array(new ArrayBuffer(RING_BYTES));
   readonly #pointer: Pointer;
   readonly #entriesAddress: number;
@@ -91,8 +88,8 @@ export class Ring {
   #isOpen = true;
 
   /**
-   * Sets up a ring.
-   * @param entries Entries that fit between two submits; a power of two.
+   * Sets up an io_uring instance.
+   * @param entries Size of the submission queue; a power of two.
    * @throws RingError
    */
   constructor(library: UringLibrary, entries: number, flags: number) {
@@ -111,7 +108,7 @@ export class Ring {
   }
 
   /**
-   * Fills the next entry. The caller limits how many are in flight, so that one is always free.
+   * Fills the next io_uring submission entry. The caller limits how many are in flight, so that one is always free.
    * @param position Position in the file; ignored for a socket.
    * @param operationFlags Flags for the operation, such as `FSYNC_DATA_ONLY`.
    * @param entryFlags Flags for the ring, such as `ENTRY_HARD_LINK`.
@@ -131,7 +128,7 @@ export class Ring {
     assert(entry !== null && entry !== 0, "The submission queue is full: its bound is wrong");
     const at = entry - this.#entriesAddress;
     const view = this.#entries;
-    // 64-bit fields are written as two halves: a BigInt would be an allocation each.
+    // 64-bit fields are written as two 32-bit halves: a BigInt would cost one allocation per field.
     view.setUint8(at, operation);
     view.setUint8(at + 1, entryFlags);
     view.setUint16(at + 2, 0, true);
@@ -146,16 +143,15 @@ export class Ring {
     for (let rest = at + 36; rest < at + ENTRY_BYTES; rest += 4) view.setUint32(rest, 0, true);
   }
 
-  /** Passes all prepared entries to the kernel. Returns how many it has accepted, or the negated error number. */
+  /** Submits all prepared io_uring entries to the kernel. Returns how many the kernel accepted, or the negated error number. */
   submit(): number {
     return this.#library.io_uring_submit(this.#pointer);
   }
 
-  /** Takes the oldest completion into `tag` and `result`. Returns false when there is none. */
+  /** Takes the oldest io_uring completion and stores it in `tag` and `result`. Returns false when there is none. */
   next(): boolean {
     if (!this.#isOpen) return false;
-    // Atomics order the reads of completions after that of the tail, and the new head after those reads. The kernel does the
-    // same.
+    // Atomics order the accesses to the completion queue: read its tail, read the completions, then write its new head. The kernel does the same.
     const head = Atomics.load(this.#head, 0);
     if (head === Atomics.load(this.#tail, 0)) return false;
     const at = (head & this.#completionMask) * COMPLETION_BYTES;
@@ -165,10 +161,10 @@ export class Ring {
     return true;
   }
 
-  /** Releases the ring. No entry may be in flight. */
+  /** Releases the io_uring instance. No operation may be in flight. */
   close(): void {
     if (!this.#isOpen) return;
-    // From here on the mapped memory is invalid: `next` must not read it.
+    // From here on, the ring's memory mapping is invalid: `next` must not read it.
     this.#isOpen = false;
     this.#library.io_uring_queue_exit(this.#pointer);
   }

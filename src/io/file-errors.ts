@@ -1,4 +1,4 @@
-// Translates errors of the kernel into those of the Disk port. The only file that knows the error numbers of file operations.
+// Translates errors of the kernel into the `FileError`s of the `Disk` interface. The only file that knows the error numbers of file operations.
 
 import { constants } from "node:os";
 import { FileError, type FileErrorKind } from "../log/mod.ts";
@@ -27,7 +27,7 @@ const NAMES: ReadonlyMap<number, string> = new Map(
 export const errnoName = (errno: number): string => NAMES.get(errno) ?? `errno ${errno}`;
 
 /**
- * Creates the error for a failed operation.
+ * Creates the `FileError` for a failed file operation.
  * @param code The kernel's name of the error, such as `ENOSPC`.
  * @param act The operation that failed, such as `write 512 bytes at 0 of log-1`.
  */

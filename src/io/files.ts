@@ -1,5 +1,5 @@
-// File operations with blocking system calls, all in one directory. Used before the node serves requests, and on the job
-// worker; never on the serving thread while it serves.
+// File operations with blocking system calls, all in one directory. Used before the node serves requests, and on the
+// thread for background jobs; never on the serving thread while it serves.
 
 import {
   closeSync,
@@ -21,19 +21,19 @@ import { FileError, type Files } from "../log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { asReadError, attempt } from "./file-errors.ts";
 
-/** Files in the data directory that belong to this module, and that `list` leaves out. */
+/** Names of the lock file and the space reserve file in the data directory. `list` leaves both out. */
 export const LOCK_NAME = "lock";
 const ROOM_NAME = "room";
-/** Size of the reserve file: enough for thousands of small writes, and for what the file system writes for each. */
+/** Size of the file that reserves space on a copy-on-write file system: enough for thousands of small writes and their overhead. */
 const ROOM_BYTES = 16 << 20;
 const RANDOM_BYTES_MAX = 65_536;
-/** Types that `statfs` returns for btrfs, zfs and bcachefs. */
+/** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
 const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
-/** Bytes that are read at a time, to check whether a file can be read. */
+/** Size of each read with which a file is checked for unreadable sectors before it is memory-mapped. */
 const MAP_PIECE_BYTES = 1 << 20;
 const QUARANTINE_NAME = "quarantine";
 
-/** Only the owner of the files may read the stored data. */
+/** Permissions of new data files: only their owner may read the stored data. */
 const FILE_MODE = 0o600;
 /** Permissions of new directories: only the owner has access. */
 export const DIRECTORY_MODE = 0o700;
@@ -41,7 +41,7 @@ export const DIRECTORY_MODE = 0o700;
 /** Maximum number of quarantined files with the same name: far more than an operator would leave there. */
 const QUARANTINE_NAMES_MAX = 10_000;
 
-/** `Files` on a real directory, which must exist. */
+/** Implements the blocking file operations (`Files`) on a real directory, which must exist. */
 export class NodeFiles implements Files {
   readonly #directory: string;
   /**
@@ -156,7 +156,7 @@ export class NodeFiles implements Files {
       const folder = join(this.#directory, QUARANTINE_NAME);
       mkdirSync(folder, { recursive: true, mode: DIRECTORY_MODE });
       this.#forget(name);
-      // The lock keeps other processes out, so the free name cannot be taken between the check and the rename.
+      // The data directory's lock keeps other processes out, so no file can take the chosen name between the check and the rename.
       renameSync(this.#path(name), join(folder, freeName(folder, name)));
       syncDirectoryAt(folder);
       syncDirectoryAt(this.#directory);
@@ -223,14 +223,14 @@ export class NodeFiles implements Files {
   }
 }
 
-/** Size of the file system that holds a directory. */
+/** Total size in bytes of the file system that holds a directory. */
 export const volumeBytes = (directory: string): number =>
   attempt(`ask for the size of the volume of ${directory}`, () => {
     const { blocks, bsize } = statfsSync(directory);
     return blocks * bsize;
   });
 
-/** Path of a file in the directory. A name that could leave the directory is a bug in this program, not an error of a client. */
+/** Path of a file in the data directory. A name that could leave the directory is a bug in this program, not an error of a client. */
 export function pathOf(directory: string, name: string): string {
   const isFlat = name !== "" && name !== "." && name !== ".." && !/[/\0]/.test(name);
   assert(isFlat, `A file name must be flat, not ${JSON.stringify(name)}`);
@@ -238,7 +238,7 @@ export function pathOf(directory: string, name: string): string {
 }
 
 /**
- * Writes all of `bytes[start, end)` at `position`: a single call may write only a part.
+ * Writes all of `bytes[start, end)` to a file at `position`: a single system call may write only a part.
  * @throws What the call throws, and `FileError` when the disk accepts nothing and reports no error.
  */
 export function writeFully(
@@ -257,7 +257,7 @@ export function writeFully(
   }
 }
 
-/** Fills `into`, or reads up to the end of the file. Returns the number of bytes that were read. */
+/** Reads from a file until `into` is full or the file ends. Returns the number of bytes that were read. */
 function readFully(descriptor: number, into: Uint8Array, position: number): number {
   let done = 0;
   while (done < into.length) {

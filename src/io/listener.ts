@@ -8,26 +8,26 @@ import { OpenFile } from "./open-file.ts";
 
 const DESCRIPTORS = "/proc/self/fd";
 const CONTINUE = "HTTP/1.1 100 Continue\r\n\r\n";
-/** Number of clients whose connection `sendContinue` remembers. */
+/** Maximum number of client connections whose file descriptors `sendContinue` caches. */
 const REMEMBERED_MAX = 1024;
-/** Spare descriptors for the log: at most this number, and at most this share of all descriptors. */
+/** Limits of the file descriptors held in reserve for the log: a maximum number, and a maximum share of all descriptors. */
 const SPARES_MAX = 128;
 const SPARES_SHARE = 1 / 16;
 
 /** The port on which this process listens, with one socket or with several that share it. */
 export class Listener {
-  /** Limit of open descriptors of the process, of all kinds. */
+  /** The process's limit of open file descriptors of all kinds. */
   readonly descriptorsMax: number;
-  /** Number of times that connections had taken all descriptors, so that the spare ones were freed. */
+  /** Number of times that connections used up all file descriptors, so that the node had to free its spare descriptors. */
   shortages = 0;
   readonly #libc: Libc;
   readonly #port: number;
-  /** The sockets that get new connections. */
+  /** The listening sockets that currently get new connections. */
   #sockets: readonly number[];
   #isAccepting = true;
   /** Number of open descriptors that are neither connections nor files of the log. */
   readonly #others: number;
-  /** Descriptors of connections that `sendContinue` found, by address and port of the client. */
+  /** Cache of the file descriptors of connections that `sendContinue` has looked up, by the client's address and port. */
   readonly #found = new Map<string, number>();
 
   private constructor(libc: Libc, port: number, sockets: readonly number[]) {
@@ -54,7 +54,7 @@ export class Listener {
     const placeholder = spares.pop();
     if (placeholder === undefined) return;
     this.shortages += 1;
-    // HTTP threads keep calling accept(2) meanwhile. So each socket moves to a spare descriptor, and they find /dev/null in its place.
+    // HTTP threads keep calling accept(2). So each listening socket moves to a spare descriptor, and /dev/null takes its old number.
     const moved: { readonly socket: number; readonly spare: number }[] = [];
     for (const socket of this.setAccepting(false) ? this.#sockets : []) {
       const spare = spares.at(-1);
@@ -103,7 +103,7 @@ export class Listener {
   }
 
   /**
-   * Accepts new connections, or makes them wait. While they wait, the kernel drops their first packet, and the clients try
+   * Accepts new connections, or pauses accepting. During a pause, the kernel drops their first packet, and the clients try
    * again after one second, then two, then four. Returns whether the kernel supports this.
    */
   setAccepting(isAccepting: boolean): boolean {
@@ -115,8 +115,9 @@ export class Listener {
   }
 
   /**
-   * Tells the client at an address and port to send the body of its request. Does nothing if clients on several machines are connected from the same
-   * port. Reads all descriptors of the process, but only for the first request of a connection.
+   * Sends `100 Continue` to the client at an address and port, so that it sends its request body. Does nothing if clients
+   * on several machines are connected from the same port. Reads all descriptors of the process, but only for the first
+   * request of a connection.
    */
   sendContinue(address: string, port: number): void {
     const client = `${address} ${port}`;
@@ -146,7 +147,7 @@ export class Listener {
   }
 
   /**
-   * Sends all new connections to the sockets that were opened since the last call. The former ones keep the connections that
+   * Sends all new connections to the sockets that were opened since the last call. The older sockets keep the connections that
    * they have, and must be closed before the next call.
    * @returns whether the kernel supports this. When it does not, the new sockets must be closed again.
    */
@@ -170,7 +171,7 @@ const socketsAt = (libc: Libc, port: number): readonly number[] =>
     .map(Number)
     .filter((descriptor) => libc.listeningPort(descriptor) === port);
 
-/** Since Linux 6.2, the size of the directory is the number of descriptors. Before that, the directory is read. */
+/** Counts the open file descriptors. Since Linux 6.2, that is the size of `/proc/self/fd`; on older kernels the directory is listed. */
 function countDescriptors(): number {
   const { size } = statSync(DESCRIPTORS);
   return size > 0 ? size : listDescriptors().length;

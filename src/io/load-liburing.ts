@@ -1,5 +1,5 @@
 // Finds a liburing to load: the one inside the binary, the one that the build has left, or that of the system. Each of these
-// may fail, above all in containers. That is not an error: the worker disk is used instead.
+// may fail, above all in containers. That is not an error: a worker thread does the disk I/O instead.
 
 import { closeSync, existsSync, readFileSync, unlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ export type LiburingOutcome =
 
 /**
  * Loads liburing in the first way that works.
- * @param directory The data directory, which holds a copy for a moment when memory files are forbidden.
+ * @param directory The data directory, which briefly holds a copy of the library when memory files are forbidden.
  */
 export function loadLiburing(directory: string): LiburingOutcome {
   const reasons: string[] = [];
@@ -58,7 +58,7 @@ function openThroughMemory(path: string): UringLibrary {
     writeFully(descriptor, bytes, 0, bytes.length, 0);
     return openUringLibrary(`/proc/self/fd/${descriptor}`);
   } finally {
-    // The loader has mapped the file, which stays in memory without the descriptor.
+    // The dynamic loader has mapped the library's file, which stays in memory after its descriptor is closed.
     closeSync(descriptor);
   }
 }

@@ -1,4 +1,4 @@
-// Allows one process per data directory. Two would assign the same offsets twice, and overwrite each other's segments.
+// Allows one process per data directory. Two processes would assign the same offsets twice, and overwrite each other's segments.
 
 import {
   closeSync,
@@ -15,7 +15,7 @@ import { type Libc, loadLibc } from "./ffi-libc.ts";
 import { asFileError, errnoName } from "./file-errors.ts";
 import { DIRECTORY_MODE, LOCK_NAME } from "./files.ts";
 
-/** EWOULDBLOCK: another open file holds the lock. */
+/** The error number with which flock(2) reports that another open file holds the lock. */
 const EWOULDBLOCK = 11;
 /** Write permission for a file's group and for all others. */
 const WRITABLE_BY_OTHERS = 0o022;
@@ -23,14 +23,14 @@ const WRITABLE_BY_OTHERS = 0o022;
 /** A data directory that this process has locked. */
 export interface DirectoryLock {
   /**
-   * `flock`: the kernel keeps other processes out, and releases the lock when this process ends, for any reason.
-   * `pid`: libc cannot be called here, so only the process id in the file was checked. That does not detect processes of
-   * another container, nor two that start at the same moment, and deserves a warning.
+   * How the data directory is locked. `flock`: the kernel keeps other processes out, and releases the lock when this
+   * process ends, for any reason. `pid`: libc cannot be called here, so only the process id in the lock file was checked.
+   * That does not detect processes of another container, nor two that start at the same moment, and deserves a warning.
    */
   readonly guard: "flock" | "pid";
-  /** Whether other users of the machine may write to the directory: they could replace any file of the log. */
+  /** Whether other users of the machine may write to the data directory: they could replace any file of the log. */
   readonly isOpenToOthers: boolean;
-  /** Releases the directory. */
+  /** Releases the lock on the data directory. */
   release(): void;
 }
 
@@ -38,13 +38,13 @@ export interface DirectoryLock {
  * Creates the data directory if needed (mode 0700) and locks it for this process.
  * The lock is on an open file named `lock`, which remains when the process ends. It contains the process id.
  * @param load For tests: returns libc, or throws where it cannot be called.
- * @throws FatalError `data_locked` when another process has it, `data_unusable` when it cannot be made or locked.
+ * @throws FatalError `data_locked` when another process holds the lock, `data_unusable` when the directory cannot be created or locked.
  */
 export function lockDirectory(directory: string, load: () => Libc = loadLibc): DirectoryLock {
   let descriptor: number;
   try {
     mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
-    // Append mode creates the file, and does not delete the process id that is in it.
+    // Append mode creates a missing lock file, and keeps the process id in an existing one.
     descriptor = openSync(join(directory, LOCK_NAME), "a+", 0o600);
   } catch (error) {
     const { message } = asFileError(error, `use the data directory ${directory}`);
@@ -79,7 +79,7 @@ function take(directory: string, descriptor: number, load: () => Libc): "flock" 
   try {
     libc = load();
   } catch {
-    // Without libc there is no lock in the kernel. Only the process id can be checked, and `guard` says so.
+    // Without libc, flock(2) cannot be called. Only the process id in the lock file can be checked, and `guard` reports this.
     if (isAnotherProcess(Number(holder))) throw lockedBy(directory, holder);
     return "pid";
   }
@@ -105,7 +105,7 @@ function isAnotherProcess(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
-    // The process exists, but belongs to another user.
+    // EPERM means that the process with this id exists, but belongs to another user.
     return (error as { readonly code?: string }).code === "EPERM";
   }
 }

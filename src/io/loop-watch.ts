@@ -10,14 +10,14 @@ import { loadLibc } from "./ffi-libc.ts";
 
 /** Number of checks in a row that must find the event loop blocked before the process is ended. */
 const LOOKS = 30;
-/** Milliseconds that writing the last log line may take. After that the process ends, even if its standard error is not read. */
+/** Milliseconds that the watchdog waits to write its last log line. Then it ends the process, even if nobody reads standard error. */
 const LAST_LINE_MS = 1000;
 
-/** Tells the watching thread which event loop to watch. */
+/** The message that tells the watchdog thread which event loop to watch. */
 export interface LoopWatchOrder {
   /** The shared memory of the watched event loop's `LoopTrace`. */
   readonly memory: SharedArrayBuffer;
-  /** Milliseconds for which the loop may be blocked. */
+  /** Milliseconds for which the event loop may be blocked before the watchdog ends the process. */
   readonly stillMsMax: number;
 }
 
@@ -29,7 +29,7 @@ export class StillLooks {
   #beats = -1;
   #looks = 0;
 
-  /** Records one check. Returns whether the event loop was blocked at `LOOKS` checks in a row. */
+  /** Records one watchdog check. Returns whether the event loop was blocked at `LOOKS` checks in a row. */
   isOver({ beats, isPaused }: LoopState, isTraced: () => boolean): boolean {
     if (beats !== this.#beats || isPaused) {
       this.#beats = beats;
@@ -38,7 +38,7 @@ export class StillLooks {
     }
     this.#looks += 1;
     if (this.#looks < LOOKS) return false;
-    // A debugger stops the threads of the process one by one.
+    // A debugger stops the threads of the process one by one, so under a debugger a blocked event loop may be a false alarm.
     if (!isTraced()) return true;
     this.#looks = 0;
     return false;
@@ -74,7 +74,7 @@ function threadState(): string {
   }
 }
 
-/** Writes the last log line and ends the process. This does not need the blocked thread. */
+/** Logs that the event loop is blocked and ends the process, without any help from the blocked thread. */
 function endProcess({ request, part }: LoopState, stillMsMax: number): void {
   const reason = "event_loop_stalled";
   let line = "";
@@ -98,8 +98,8 @@ function endProcess({ request, part }: LoopState, stillMsMax: number): void {
     libc.writeSoon(2, line, LAST_LINE_MS);
     libc.exitNow(EXIT_CODES[reason]);
   } catch {
-    // Without libc, the exit status cannot be chosen. The kernel ignores SIGKILL for the first process of a container, but not
-    // a crash.
+    // Without libc, the exit status cannot be chosen: the process kills itself, then aborts. The kernel ignores SIGKILL
+    // for the first process of a container, but not a crash.
     process.stderr.write(line);
     process.kill(process.pid, "SIGKILL");
     process.abort();

@@ -1,4 +1,4 @@
-// Counters of the disks in this module, beside the `Disk` port. Metrics and tests read them.
+// I/O counters that the real disk backends offer in addition to the `Disk` interface. Metrics and tests read them.
 
 import { doublingBounds, type Histogram } from "../lib/histogram.ts";
 import type { Disk } from "../log/mod.ts";
@@ -10,23 +10,23 @@ export interface MeasuredDisk extends Disk {
   readonly appends: number;
   /** Total bytes appended to log files. */
   readonly appendBytes: number;
-  /** Number of appends that were synced without an error. */
+  /** Number of log appends whose fsync succeeded. */
   readonly syncs: number;
   /** Number of file reads. */
   readonly reads: number;
   /** Number of I/O submissions to the kernel or to a worker thread. */
   readonly submits: number;
-  /** Microseconds from the submission of an append until its completion was seen. */
+  /** Histogram of the microseconds from the submission of a log append (write and fsync) until its completion was seen. */
   readonly syncLatencyUs: Histogram;
 }
 
-/** A disk whose worker also watches the event loop. */
+/** A disk backend whose worker thread is also the watchdog of the event loop. */
 export interface WatchingDisk extends MeasuredDisk {
-  /** Ends the process when the event loop has been blocked for too long. Must be called once. */
+  /** Starts the watchdog that ends the process when the event loop has been blocked for too long. Must be called once. */
   watchLoop(order: LoopWatchOrder): void;
 }
 
-/** Bounds for `syncLatencyUs`: 16 us to 2.1 s, by doubling. */
+/** Bucket bounds of the fsync latency histogram `syncLatencyUs`: 16 us to 2.1 s, by doubling. */
 export const SYNC_LATENCY_BOUNDS_US: readonly number[] = doublingBounds(16, 18);
 
 /** I/O buffers (slabs) are whole pages: a smaller array could lie in the garbage collector's heap, and move. */

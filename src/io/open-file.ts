@@ -1,4 +1,4 @@
-// A file that is held open by its descriptor. Both real disks return it as a `DiskFile`.
+// A file that is held open by its descriptor. The io_uring and the worker-thread disk backend both return it as a `DiskFile`.
 
 import { closeSync } from "node:fs";
 import { assert } from "../lib/assert.ts";
@@ -7,9 +7,9 @@ import { openDescriptor } from "./descriptors.ts";
 import { attempt } from "./file-errors.ts";
 import { pathOf } from "./files.ts";
 
-/** An open descriptor with the name it was opened by. */
+/** An open file descriptor, with the name of its file. */
 export class OpenFile implements DiskFile {
-  /** Number of files that this thread has open. */
+  /** Number of log files that the current thread has open as an `OpenFile`. */
   static count = 0;
   readonly name: string;
   readonly #descriptor: number;

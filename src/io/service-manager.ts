@@ -4,7 +4,7 @@
 import { loadLibc } from "./ffi-libc.ts";
 
 /**
- * Reports the start of the node.
+ * Tells systemd that the node has started.
  * @param socket The value of `NOTIFY_SOCKET`, which systemd sets for services of `Type=notify`.
  * @returns Whether systemd got the message.
  */

@@ -1,4 +1,4 @@
-// The disk on io_uring. Everything runs on the serving thread: no thread of its own, no polling, one system call per append.
+// The disk backend that uses io_uring. Everything runs on the serving thread: no thread of its own, no polling, one system call per append.
 //
 // An append is a chain of three hard-linked entries: WRITE, FSYNC of the data, and SEND of one byte into a socket pair. The
 // other end of the pair belongs to Bun's event loop, which wakes when the sync is done. A read is READ, SEND. The links are
@@ -34,17 +34,17 @@ import { type ReadUnderWay, UringReads } from "./uring-reads.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 /**
- * Maximum number of operations whose wake-up byte is unread. Each such byte takes about 768 B of socket buffer. 128 of them take
- * 96 KiB of the usual 208 KiB, so that a SEND always finds space.
+ * Maximum number of io_uring operations whose wake-up byte is still unread in the event loop's socket. Each byte takes
+ * about 768 B of socket buffer. 128 of them take 96 KiB of the usual 208 KiB, so that a SEND always finds space.
  */
 const WAKES_MAX = 128;
-/** Size of the submission queue. 128 operations of up to three linked entries need 384, so one submit always fits. */
+/** Size of the io_uring submission queue. 128 operations of up to three linked entries need 384, so one submit always fits. */
 const RING_ENTRIES = 512;
 
-/** Timeout for the test wake-up of the event loop at startup, which normally takes microseconds. */
+/** Timeout of the startup test in which io_uring must wake the event loop. The wake-up normally takes microseconds. */
 const WAKE_MS_MAX = 2000;
 
-// Tags of an append's submission entries. A read has the tag `FIRST_READ + 2 * slot`, and its wake-up SEND the next tag.
+// Tags (`user_data`) of a log append's io_uring entries. A read has the tag `FIRST_READ + 2 * slot`, its wake-up SEND the next tag.
 const APPEND_WRITE = 1;
 const APPEND_SYNC = 2;
 const APPEND_WAKE = 3;
@@ -61,7 +61,7 @@ interface AppendUnderWay {
   error: FileError | undefined;
 }
 
-/** `Disk` on one io_uring. */
+/** Implements the log's `Disk` interface with one io_uring instance. */
 export class UringDisk implements WatchingDisk {
   readonly kind = "uring";
   readonly files: Files;
@@ -72,7 +72,7 @@ export class UringDisk implements WatchingDisk {
   reads = 0;
   submits = 0;
   onWake: () => void = () => undefined;
-  /** True when the kernel supports the flags that avoid interrupts. */
+  /** Whether the kernel supports the io_uring flags with which completions do not interrupt the thread. */
   readonly isCooperative: boolean;
 
   readonly #directory: string;
@@ -80,7 +80,7 @@ export class UringDisk implements WatchingDisk {
   readonly #jobs: WorkerClient;
   readonly #wakeDescriptor: number;
   #socket: Bun.Socket | undefined;
-  /** Memory addresses, looked up once per slab. */
+  /** Cache of the memory address of each I/O buffer. */
   readonly #addresses = new WeakMap<Uint8Array, number>();
   readonly #wakeByte = new Uint8Array(new ArrayBuffer(1024));
   readonly #wakeAddress = addressOf(this.#wakeByte);
@@ -88,10 +88,10 @@ export class UringDisk implements WatchingDisk {
   #append: AppendUnderWay | undefined;
   readonly #reads = new UringReads(WAKES_MAX, (read) => this.#startRead(read));
   #completions: DiskCompletion[] = [];
-  /** Counts of the SENDs that wake the event loop: those with an unhandled completion, and those with an unread byte. */
+  /** Counts of the io_uring SENDs that wake the event loop: those with an unhandled completion, and those with an unread byte. */
   #wakesToReap = 0;
   #wakesToReceive = 0;
-  /** Why the ring accepts no more work. */
+  /** The error after which the io_uring accepts no more work; undefined while it works. */
   #breakage: FileError | undefined;
   #isClosed = false;
   #whenIdle: (() => void) | undefined;
@@ -110,7 +110,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   /**
-   * Sets up the ring and the socket that wakes the event loop.
+   * Sets up the io_uring instance and the socket that wakes the event loop.
    * @param directory The data directory, which must exist.
    * @throws RingError when the kernel refuses a ring; Error when there is no socket pair.
    */
@@ -130,12 +130,12 @@ export class UringDisk implements WatchingDisk {
     const options: Bun.FdSocketOptions = {
       fd: receiver,
       socket: {
-        // No `error` handler: it would catch what `onWake` throws.
+        // The wake-up socket has no `error` handler, because that handler would swallow what `onWake` throws.
         data: (_socket, bytes) => disk.#woken(bytes.length),
         close: () => disk.#break("the socket that wakes it is closed"),
       },
     };
-    // Bun accepts a descriptor here, although its types do not say so.
+    // `Bun.connect` accepts a file descriptor, although its types do not say so.
     disk.#socket = await Bun.connect(options as unknown as Bun.UnixSocketOptions);
     await disk.#proveWake();
     return disk;
@@ -236,7 +236,7 @@ export class UringDisk implements WatchingDisk {
       const { name } = file;
       this.#reads.add({ name, descriptor, position, into, address, length, resolve, reject });
       this.#startReads();
-      // A read from the page cache is complete already, and need not wait for the socket.
+      // A read from the page cache is complete right after its submission, so handle it without waiting for the wake-up socket.
       this.#reap();
     });
   }
@@ -282,12 +282,12 @@ export class UringDisk implements WatchingDisk {
     this.submits += 1;
     const taken = this.#ring.submit();
     if (taken === entries) return;
-    // If only a part of a chain is submitted, the sync may run before its write. Nothing after this can be trusted.
+    // If the kernel took only some of the linked entries, an fsync may run before its write. The io_uring can no longer be trusted.
     const why = taken < 0 ? errnoName(-taken) : `it took ${taken} of ${entries} entries`;
     this.#break(`the kernel refused entries: ${why}`);
   }
 
-  /** Submits as many waiting reads as `WAKES_MAX` allows. */
+  /** Submits as many queued file reads to io_uring as `WAKES_MAX` allows. */
   #startReads(): void {
     this.#reads.startWhile(() => this.#wakesToReceive < WAKES_MAX && this.#breakage === undefined);
   }
@@ -312,24 +312,24 @@ export class UringDisk implements WatchingDisk {
     this.#submit(2);
   }
 
-  /** Called when the wake-up socket receives bytes. Each byte means that an operation has ended. */
+  /** Called when the wake-up socket receives bytes. Each byte means that an io_uring operation has ended. */
   #woken(bytes: number): void {
     this.#wakesToReceive -= bytes;
     this.#reap();
-    // A byte could arrive before its completion is visible. That was never observed, but the wake would be lost: check again.
+    // A wake-up byte could arrive before its io_uring completion is visible. That was never observed, but would lose the wake-up: check again.
     if (this.#wakesToReap > this.#wakesToReceive) setImmediate(() => this.#woken(0));
     if (this.#reads.waiting > 0) this.#startReads();
     if (this.#completions.length > 0) this.onWake();
     this.#checkIdle();
   }
 
-  /** Handles every completion that is available. */
+  /** Handles all entries of the io_uring completion queue. */
   #reap(): void {
     while (this.#ring.next()) this.#taken(this.#ring.tag, this.#ring.result);
   }
 
   #taken(tag: number, result: number): void {
-    // After the ring has failed, ignore completions: all operations in flight get an error.
+    // After the io_uring has failed, ignore its completions: all operations in flight get an error.
     if (this.#breakage !== undefined) return;
     if (tag >= FIRST_READ) {
       const slot = (tag - FIRST_READ) >> 1;
@@ -361,7 +361,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   #syncTaken(append: AppendUnderWay, result: number): void {
-    // Keep the first error of an append: later ones are only its consequences.
+    // Keep the first error of a log append's linked operations: later errors are only its consequences.
     if (result < 0) append.error ??= fileError(errnoName(-result), `sync ${append.name}`);
     this.#finishAppend(append);
   }
@@ -378,7 +378,7 @@ export class UringDisk implements WatchingDisk {
     if (result !== 1) this.#break(`a wake failed: ${errnoName(-result)}`);
   }
 
-  /** Stops using the ring. Work in flight fails with the given cause. Its memory is kept, since the kernel may still use it. */
+  /** Stops using the io_uring. Operations in flight fail with the given cause. Their buffers are kept: the kernel may still use them. */
   #break(why: string): void {
     if (this.#breakage !== undefined || (this.#isClosed && this.#isIdle())) return;
     this.#breakage = new FileError("io", `Cannot use the ring: ${why}`);
@@ -407,7 +407,7 @@ export class UringDisk implements WatchingDisk {
   }
 }
 
-/** Tries the flags that avoid interrupts first. Kernels before 6.0 do not know them and return EINVAL. */
+/** Sets up an io_uring, first with the flags that avoid interrupts. Kernels before 6.0 do not know these flags and return EINVAL. */
 function setUpRing(library: UringLibrary): { ring: Ring; isCooperative: boolean } {
   const EINVAL = 22;
   try {

@@ -1,5 +1,5 @@
-// Reads of a ring that are in flight or wait for a slot. Does not use the ring itself: the disk starts the reads, and passes on
-// their results.
+// Tracks the io_uring file reads that are in flight or wait for a slot. Does not call io_uring itself: the disk backend
+// submits the reads, and passes on their results.
 
 import { assert } from "../lib/assert.ts";
 import type { FileError } from "../log/mod.ts";
@@ -18,13 +18,13 @@ export interface ReadRequest {
   readonly reject: (error: FileError) => void;
 }
 
-/** A read in flight. Its slot number is encoded in the tags of its io_uring entries. */
+/** A file read in flight. The number of the slot that it occupies is encoded in the tags of its io_uring entries. */
 export interface ReadUnderWay extends ReadRequest {
   readonly slot: number;
-  /** Bytes that were read so far. */
+  /** Number of bytes that this file read has returned so far. */
   done: number;
   isSettled: boolean;
-  /** Number of this read's wake-up SENDs that were submitted and have not completed. */
+  /** Number of io_uring SENDs that were submitted to wake the event loop for this read, and have not completed. */
   wakesOwed: number;
 }
 
@@ -32,7 +32,7 @@ export interface ReadUnderWay extends ReadRequest {
 export class UringReads {
   readonly #slots: (ReadUnderWay | undefined)[];
   readonly #freeSlots: number[];
-  /** Reads that wait for a slot, oldest first. */
+  /** File reads that wait because the maximum number of reads is in flight, oldest first. */
   #waiting: ReadRequest[] = [];
   readonly #start: (read: ReadUnderWay) => void;
 
@@ -46,17 +46,17 @@ export class UringReads {
     this.#start = start;
   }
 
-  /** Number of reads that wait for a slot. */
+  /** Number of file reads that are queued and not yet submitted to io_uring. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** Queues a read, which `startWhile` will start. */
+  /** Queues a file read, which `startWhile` will submit to io_uring. */
   add(request: ReadRequest): void {
     this.#waiting.push(request);
   }
 
-  /** Starts waiting reads, oldest first, as long as there are free slots and `hasRoom` returns true. */
+  /** Submits queued file reads, oldest first, while the limit of reads in flight allows it and `hasRoom` returns true. */
   startWhile(hasRoom: () => boolean): void {
     while (this.#waiting.length > 0 && this.#freeSlots.length > 0 && hasRoom()) {
       const request = this.#waiting.shift() as ReadRequest;
@@ -67,7 +67,7 @@ export class UringReads {
     }
   }
 
-  /** A read has completed: `result` is a number of bytes, or the negated error number. */
+  /** Handles the completion of an io_uring read: `result` is a number of bytes, or the negated error number. */
   taken(slot: number, result: number): void {
     const read = this.#at(slot);
     read.done += Math.max(0, result);
@@ -84,7 +84,7 @@ export class UringReads {
     }
   }
 
-  /** Called when a wake-up SEND of a read has completed. After the last one, the read's slot is free. */
+  /** Called when an io_uring SEND that wakes the event loop for a read has completed. After the read's last SEND, its slot is free. */
   wakeTaken(slot: number): void {
     const read = this.#at(slot);
     read.wakesOwed -= 1;
@@ -93,7 +93,7 @@ export class UringReads {
     this.#freeSlots.push(slot);
   }
 
-  /** Rejects all reads. Their slots stay in use: the kernel may still write to their memory. */
+  /** Rejects all pending file reads. Their io_uring slots stay in use: the kernel may still write to their buffers. */
   failAll(error: FileError): void {
     const started = this.#slots.filter((read) => read !== undefined && !read.isSettled);
     const waiting = this.#waiting;

@@ -1,26 +1,26 @@
-// The serving thread's side of one disk worker: passes on work, handles the answers, and notices when the worker has died.
+// The serving thread's client of one disk worker thread: sends it tasks, handles its replies, and notices when it has died.
 
 import { assert } from "../lib/assert.ts";
 import { type DiskCompletion, FileError } from "../log/mod.ts";
 import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
-/** Milliseconds for which a disk waits for background jobs when it is closed. */
+/** Maximum milliseconds for which closing a disk backend waits for background file jobs. */
 const JOBS_STOP_MS = 2000;
 
-/** One worker thread, and the work that it has not answered. */
+/** One disk worker thread, and the tasks that it has not answered yet. */
 export class WorkerClient {
   readonly #worker: Worker;
   readonly #use: "appends" | "jobs";
   readonly #onDone: (completion: DiskCompletion) => void;
-  /** Ids of the tasks that the worker has not answered yet, oldest first. */
+  /** Ids of the tasks that the disk worker thread has not answered yet, oldest first. */
   #owed: number[] = [];
   #death: FileError | undefined;
   readonly #isGone: Promise<void>;
   #whenIdle: (() => void) | undefined;
 
   /**
-   * @param use Jobs have a lower priority than the serving thread. Appends do not.
-   * @param onDone Called with every outcome, in the order of the work, and never from inside a method of this class.
+   * @param use A worker for background jobs has a lower priority than the serving thread; a worker for log appends does not.
+   * @param onDone Called with each task's outcome, in submission order, and never from inside a method of this class.
    */
   constructor(
     directory: string,
@@ -45,17 +45,17 @@ export class WorkerClient {
     this.post({ kind: "start", directory, yields: use === "jobs" });
   }
 
-  /** Number of tasks that are not answered yet. */
+  /** Number of tasks that the disk worker thread has not answered yet. */
   get owed(): number {
     return this.#owed.length;
   }
 
-  /** Sends a message that has no answer. */
+  /** Sends the disk worker thread a message to which it does not reply. */
   post(message: Extract<ToWorker, { kind: "start" | "slab" | "watch" }>): void {
     this.#worker.postMessage(message);
   }
 
-  /** Sends a task to the worker. If the worker has died, the task fails asynchronously, as if it had been tried. */
+  /** Sends a task to the disk worker thread. If the worker has died, the task fails asynchronously, as if it had been tried. */
   submit(message: Extract<ToWorker, { kind: "append" | "job" }>): void {
     const { token } = message;
     this.#owed.push(token);
@@ -64,8 +64,9 @@ export class WorkerClient {
   }
 
   /**
-   * Waits for all answers, then ends the thread. Waits for jobs for at most `JOBS_STOP_MS`: a job that is interrupted runs
-   * again after the next start. A thread that is in the middle of a job ends with the process.
+   * Waits for all replies of the disk worker thread, then ends it. Waits for background jobs for at most `JOBS_STOP_MS`: a
+   * job that is interrupted runs again after the next start. A thread that is in the middle of a job ends with the
+   * process.
    */
   async close(): Promise<void> {
     const isIdle =
@@ -80,7 +81,7 @@ export class WorkerClient {
     else this.#worker.unref();
   }
 
-  /** Waits for `done`. For jobs, returns false when that takes longer than `JOBS_STOP_MS`. */
+  /** Waits for `done`. On a worker for background jobs, gives up after `JOBS_STOP_MS` and returns false. */
   async #within(done: Promise<void>): Promise<boolean> {
     if (this.#use === "appends") return done.then(() => true);
     const late = Promise.withResolvers<boolean>();

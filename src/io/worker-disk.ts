@@ -1,5 +1,5 @@
-// The disk for machines without a usable io_uring: a worker thread writes and syncs, from shared memory. Jobs have a worker of
-// their own, so that an append never waits until a new segment is filled with zeros.
+// The disk backend for machines without a usable io_uring: a worker thread writes and syncs, from shared memory.
+// Background jobs have a worker of their own, so that an append never waits until a new segment is filled with zeros.
 
 import { read } from "node:fs";
 import { assert } from "../lib/assert.ts";
@@ -18,7 +18,7 @@ import { SYNC_LATENCY_BOUNDS_US, slabBytes, type WatchingDisk } from "./measured
 import { OpenFile } from "./open-file.ts";
 import { WorkerClient } from "./worker-client.ts";
 
-/** `Disk` on blocking calls in worker threads. */
+/** Implements the log's `Disk` interface with blocking system calls in worker threads. */
 export class WorkerDisk implements WatchingDisk {
   readonly kind = "worker";
   readonly files: Files;

@@ -7,7 +7,7 @@ import { Moment } from "../lib/moment.ts";
 import type { KeyItem, KeyWalk, KvState, Namespace } from "./state.ts";
 
 const NO_KEY = new Uint8Array(0);
-/** For the work limit of one hashing step, every this many bytes of a value count as one more key. */
+/** The work limit of a hashing step is a number of keys. A large value counts as one more key per this many bytes. */
 const ITEM_SLOT_BYTES = 1024;
 
 /**
@@ -17,7 +17,7 @@ const ITEM_SLOT_BYTES = 1024;
 export class KvHash implements KeyWalk {
   readonly #state: KvState;
   readonly #sum: PrintSum;
-  /** The highest namespace id when hashing began. Newer namespaces are not hashed. */
+  /** The highest key-value namespace id when the state hash was started. Newer namespaces are not hashed. */
   readonly #lastId: number;
   #id = 1;
   /** By namespace id: the original `floor` (the `cas` up to which tombstones expired), if it has risen since hashing began. */
@@ -28,7 +28,7 @@ export class KvHash implements KeyWalk {
   /** The last key hashed. The next hashing step continues after this key. */
   #after = NO_KEY;
 
-  /** Begins to hash the state as it is now. The caller must call `end`. */
+  /** Begins to hash the key-value store as it is now. The caller must call `end`. */
   constructor(state: KvState, sum: PrintSum) {
     this.#state = state;
     this.#sum = sum;
@@ -36,12 +36,12 @@ export class KvHash implements KeyWalk {
     state.walks.add(this);
   }
 
-  /** Stops tracking key changes for the hash. Must be called even if hashing was not completed. */
+  /** Stops tracking key changes for the hash of the key-value store. Must be called even if hashing was not completed. */
   end(): void {
     this.#state.walks.delete(this);
   }
 
-  /** Hashes about `max` keys. Returns the unused part of `max`: 0 means that there may be more keys. */
+  /** Hashes about `max` keys of the key-value store. Returns the unused part of `max`: 0 means that there may be more keys. */
   step(max: number): number {
     let left = max;
     for (; this.#id <= this.#lastId; this.#id++) {
@@ -71,7 +71,7 @@ export class KvHash implements KeyWalk {
     if (!this.#floors.has(id)) this.#floors.set(id, floor);
   }
 
-  /** The `cas` up to which a namespace's tombstones had expired when hashing began; above every `cas` for a newer one. */
+  /** The `cas` version up to which a namespace's tombstones had expired when hashing began; above every `cas` for a namespace created since. */
   #floorOf(id: number): number {
     if (id > this.#lastId) return Number.MAX_VALUE;
     return this.#floors.get(id) ?? this.#state.byId(id)?.floor ?? 0;
@@ -83,7 +83,7 @@ export class KvHash implements KeyWalk {
   }
 
   #add(namespaceId: number, { key, value, cas, deadlineMs }: KeyItem): void {
-    // The tombstone has expired, or its namespace was created after hashing began.
+    // Do not hash a tombstone that has expired, or whose namespace was created after hashing began.
     if (value === undefined && cas <= this.#floorOf(namespaceId)) return;
     const numbers = this.#numbersOf(namespaceId, cas, deadlineMs);
     this.#sum.add(this.#sum.print().bytes(numbers).bytes(key).bytes(value));

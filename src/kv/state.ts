@@ -1,10 +1,11 @@
 // All keys, values and tombstones, as the log defines them. `apply` handles commands of entries, in log order; `fold`
-// handles items of saved state (deltas and bases). What the log states is taken over even if a leader would decide otherwise
+// handles items of saved state (snapshots and deltas). What the log states is taken over even if a leader would decide otherwise
 // today: an older version of the program may have written it.
 //
-// A key's `cas` grows by one with each change, deletions included, but not when only its deadline moves. A deleted key leaves a tombstone, which remembers its
-// last `cas`. A namespace's floor replaces all tombstones whose `cas` is not above it: these expire at the moment when the
-// floor rises, and later changes free their memory.
+// A key's `cas` (version) grows by one with each change, deletions included, but not when only its expiry time moves. A
+// deleted key leaves a tombstone, which remembers its last `cas`. A namespace's floor (a `cas` threshold) replaces all
+// tombstones whose `cas` is not above it: these expire at the moment when the floor rises, and later changes free their
+// memory.
 //
 // slot: namespace u32 | key length u16, kind u16 | cas f64 | then, of a live key,
 //       deadline f64 | value length u32, position in the heap of deadlines u32 | key | value
@@ -24,49 +25,49 @@ const FIXED_BYTES = 32;
 const DELETED = 0;
 const LIVE = 1;
 const EXPIRED = 2;
-/** The null value for the memory address of a key or tombstone. */
+/** The null pointer among the memory addresses of keys and tombstones. */
 const NONE = -1;
 
-/** A namespace: keys that are grouped under one name. */
+/** A namespace of the key-value store: keys that are grouped under one name. */
 export interface Namespace {
   readonly id: number;
   readonly name: string;
   readonly keys: OrderedAddresses;
   /** Tombstones with a `cas` (version) up to this value have expired. The `cas` of a new key begins above it. */
   floor: number;
-  /** Number of keys that have a value. */
+  /** Number of keys in the namespace that have a value, which excludes tombstones. */
   live: number;
-  /** Number of tombstones in memory, including expired ones that are not freed yet. */
+  /** Number of the namespace's tombstones in memory, including expired ones that are not freed yet. */
   tombstones: number;
   /** Addresses of the oldest and the newest tombstone in the namespace's list; -1 if there are none. */
   oldestTombstone: number;
   newestTombstone: number;
   /** Number of the oldest tombstones that may have expired: they existed when the expiry threshold `floor` last rose. */
   unswept: number;
-  /** The highest `cas` that a tombstone ever had. */
+  /** The highest `cas` version that any tombstone of the namespace ever had. */
   tombstoneCasMax: number;
-  /** Index of the last entry applied since startup that changed a key of this namespace. */
+  /** Index of the last log entry applied since startup that changed a key of this namespace. */
   changedIndex: number;
 }
 
-/** The state of one key. */
+/** The metadata of one key in the key-value store: version, expiry time and size. */
 export interface KeyView {
   /** The key's version for compare-and-set. The next change of the key must have this value plus 1. */
   cas: number;
   isLive: boolean;
-  /** When the key expires; 0: never. */
+  /** The time at which the key expires, in milliseconds; 0 if it never expires. */
   deadlineMs: number;
-  /** Bytes of key and value; 0 if the key has no value. */
+  /** Combined size in bytes of the key and its value; 0 if the key has no value. */
   bytes: number;
 }
 
-/** A key with its value. The bytes are valid until the next command is applied. */
+/** A key of the key-value store with its value. The bytes are valid until the next command is applied. */
 export interface KeyEntry extends KeyView {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** A key as it is stored in memory; a tombstone has no value. */
+/** A key of the key-value store as it is held in memory: either with a value, or as a tombstone without one. */
 export type KeyItem =
   | (KeyEntry & { readonly isLive: true })
   | {
@@ -77,18 +78,18 @@ export type KeyItem =
       readonly deadlineMs: 0;
     };
 
-/** A scan of all keys that must see them as they were when it began. It is notified before every change. */
+/** A scan of the key-value store that must see all keys as they were when it began. The store notifies it before every change. */
 export interface KeyWalk {
-  /** @param item The key before the change; undefined if it is new. */
+  /** Called before a key changes. @param item The key's state before the change; undefined if the key is new. */
   beforeChange(namespaceId: number, key: Uint8Array, item: KeyItem | undefined): void;
   /** Called before a namespace's `floor` rises, which expires the tombstones up to that `cas`. */
   beforeFloor(namespace: Namespace): void;
 }
 
-/** The empty key, which sorts before all others. */
+/** The empty key, which sorts before all other keys of the key-value store. */
 const NO_KEY = new Uint8Array(0);
 
-/** All keys of all namespaces. */
+/** The in-memory state of the key-value store: all keys of all namespaces. */
 export class KvState {
   readonly #tuning: KvTuning;
   readonly #arena: SlotArena;
@@ -100,7 +101,7 @@ export class KvState {
   readonly #reader = new KvReader();
   /** Last log index included in the state loaded from disk. The log indexes of key changes up to it are unknown. */
   foldedIndex = 0;
-  /** Number of namespaces with at least one key that has a value. */
+  /** Number of key-value namespaces with at least one key that has a value. */
   occupiedCount = 0;
   /** Number of keys with a value, in all namespaces. */
   liveCount = 0;
@@ -116,15 +117,15 @@ export class KvState {
   readonly #remembering = new Set<Namespace>();
   /** Namespaces whose expired tombstones are still in memory. */
   readonly #sweeping = new Set<Namespace>();
-  /** Bytes of memory of all ordered lists of keys. */
+  /** Bytes of memory used by the sorted key lists of all namespaces. */
   readonly #order = { bytes: 0 };
-  /** Number of keys that have expired since startup. */
+  /** Number of keys in the key-value store that have expired since startup. */
   expiredCount = 0;
   /** Number of keys visited in addition to those that commands name. Measures the extra work per event-loop turn. */
   walkedKeys = 0;
-  /** The highest namespace id. */
+  /** The highest id that a namespace of the key-value store has received. */
   lastNamespaceId = 0;
-  /** Scans in progress, which are notified before each change of a key. */
+  /** Scans of the key-value store that are in progress. Each is notified before every change of a key. */
   readonly walks = new Set<KeyWalk>();
 
   /** @param tuning Overrides for the default thresholds of the key-value store. */
@@ -139,27 +140,27 @@ export class KvState {
     });
   }
 
-  /** Number of namespaces. */
+  /** Number of namespaces in the key-value store. */
   get namespaceCount(): number {
     return this.#byId.size;
   }
 
-  /** Number of keys that have an expiry time. */
+  /** Number of keys in the key-value store that have an expiry time. */
   get deadlineCount(): number {
     return this.#deadlines.size;
   }
 
-  /** Number of tombstones in memory. */
+  /** Number of tombstones (markers of deleted or expired keys) that the key-value store has in memory. */
   get tombstoneCount(): number {
     return this.#tombstones;
   }
 
-  /** Number of tombstones that have not expired, approximately. */
+  /** Approximate number of tombstones in the key-value store that have not expired. */
   get rememberedCount(): number {
     return this.#tombstones - this.#unswept;
   }
 
-  /** Bytes of the keys of all tombstones. */
+  /** Total size in bytes of the keys of all tombstones in the key-value store. */
   get tombstoneBytes(): number {
     return this.#tombstoneBytes;
   }
@@ -182,12 +183,12 @@ export class KvState {
     return this.#byId.get(id);
   }
 
-  /** Every namespace, in order of creation. */
+  /** All namespaces of the key-value store, in order of creation. */
   namespaces(): Iterable<Namespace> {
     return this.#byId.values();
   }
 
-  /** The state of one key. */
+  /** Returns the version, expiry time and size of one key in the key-value store. */
   view(namespace: Namespace, key: Uint8Array): KeyView {
     return this.#viewAt(namespace, this.#find(namespace, key));
   }
@@ -217,14 +218,14 @@ export class KvState {
     );
   }
 
-  /** A key with its value; undefined if it has none. */
+  /** Looks up a key in the key-value store, and returns it with its value; undefined if it has no value. */
   get(namespace: Namespace, key: Uint8Array): KeyEntry | undefined {
     const address = this.#find(namespace, key);
     return address < 0 ? undefined : this.#entry(address);
   }
 
   /**
-   * All keys in memory from `first` on, tombstones included, in byte order. The state must not change during the iteration.
+   * Iterates over a namespace's keys from `first` on, tombstones included, in byte order. The state must not change during the iteration.
    * @param isAfter Leaves out `first` itself.
    */
   *items(namespace: Namespace, first: Uint8Array = NO_KEY, isAfter = false): Iterable<KeyItem> {
@@ -251,7 +252,7 @@ export class KvState {
       walk.beforeChange(namespace.id, key, address < 0 ? undefined : this.#item(address));
   }
 
-  /** Applies a command of an entry. Returns the namespace that it changed. */
+  /** Applies a key-value command of a committed log entry. Returns the namespace that the command changed. */
   apply(command: CommandCursor, index: number): Namespace {
     const reader = this.#reader;
     if (!reader.read(command)) return this.#control(command, index);
@@ -270,7 +271,7 @@ export class KvState {
     return namespace;
   }
 
-  /** Loads one item of saved state: of a delta or a base. */
+  /** Loads one key-value item from a state snapshot (base) or a state delta file. */
   fold(item: CommandCursor): void {
     const reader = this.#reader;
     if (!reader.read(item)) {
@@ -327,7 +328,7 @@ export class KvState {
     return namespace;
   }
 
-  /** @param known Memory address of the stored key; -1 if the key is new. */
+  /** Applies a put or a deletion to one key. @param known Memory address of the stored key; -1 if the key is new. */
   #change(namespace: Namespace, key: Uint8Array, reader: KvReader, known: number): void {
     this.#put(namespace, key, reader, known);
     this.sweep(this.#tuning.sweptPerChange);
@@ -408,7 +409,7 @@ export class KvState {
     if (cas > namespace.floor) this.#remembering.add(namespace);
   }
 
-  /** Removes a tombstone from the list. */
+  /** Removes a tombstone from its namespace's linked list of tombstones. */
   #unearth(namespace: Namespace, address: number): void {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
@@ -423,7 +424,7 @@ export class KvState {
     if (namespace.tombstones === 0) this.#remembering.delete(namespace);
   }
 
-  /** Makes two tombstones neighbours in the list; -1 stands for an end of the list. */
+  /** Makes two tombstones neighbours in their namespace's linked list; -1 stands for an end of the list. */
   #link(namespace: Namespace, older: number, newer: number): void {
     if (older === NONE) namespace.oldestTombstone = newer;
     else {
@@ -459,7 +460,7 @@ export class KvState {
     const cas = view.getFloat64(at + 8, true);
     const keyBytes = view.getUint16(at + 4, true);
     this.#unearth(namespace, address);
-    // A tombstone that has not expired yet moves to the end of the list.
+    // A tombstone that has not expired yet moves to the end of its namespace's tombstone list.
     if (cas > namespace.floor) this.#bury(namespace, address, cas, keyBytes);
     else {
       this.#findSlot(namespace, address);
@@ -501,7 +502,7 @@ export class KvState {
     this.#arena.release(from);
   }
 
-  /** Searches the ordered list for the key of a slot: `remove` and `replace` of the list act on the position found last. */
+  /** Looks up the key stored at `address` in the namespace's sorted key list, whose `remove` and `replace` act on the position found last. */
   #findSlot(namespace: Namespace, address: number): void {
     this.#arena.seek(address);
     const { bytes, view, at } = this.#arena;
@@ -551,7 +552,7 @@ export class KvState {
   /** All key lookups share this comparator: allocating a closure per lookup costs four times as much as the lookup. */
   readonly #compareWanted = (address: number): number => this.#compare(address, this.#wanted);
 
-  /** Compares the key at an address with `key`, byte by byte. */
+  /** Compares the key that is stored at a memory address with `key`, byte by byte. */
   #compare(address: number, key: Uint8Array): number {
     const arena = this.#arena;
     arena.seek(address);
@@ -568,6 +569,6 @@ export class KvState {
   }
 }
 
-/** Whether a kind of command concerns keys and their namespaces. */
+/** Whether a kind of log command belongs to the key-value store: it changes a key or a namespace. */
 export const isKvCommand = (kind: number): boolean =>
   kind >= COMMAND.namespaceCreated && kind <= COMMAND.kvDeleted;

@@ -3,18 +3,18 @@
 
 import type { ArenaTuning } from "../lib/slot-arena.ts";
 
-/** Thresholds of the key-value store's memory. */
+/** Thresholds for the memory management of the key-value store. */
 export interface KvTuning extends ArenaTuning {
-  /** A namespace lists its keys in order, in blocks: the most keys that one block lists. At least 2. */
+  /** Maximum number of keys in one block of a namespace's sorted key list. At least 2. */
   readonly blockAddressesMax: number;
-  /** Initial capacity of the heap of expiry times, which grows as needed. At least 1. */
+  /** Initial capacity of the heap that orders keys by expiry time. The heap grows as needed. At least 1. */
   readonly deadlinesCapacityMin: number;
   /**
-   * Keys that each write moves out of a memory page that is mostly empty, so that the page can be freed. At least 4: such a page
-   * may be three quarters full.
+   * Number of keys that each key-value write moves out of a memory page that is mostly empty, so that the page can be
+   * freed. At least 4: such a page may be three quarters full.
    */
   readonly movedPerChange: number;
-  /** Number of expired tombstones whose memory each write frees. At least 2, or they would pile up. */
+  /** Number of expired tombstones whose memory each key-value write frees. At least 2, or they would pile up. */
   readonly sweptPerChange: number;
 }
 

@@ -4,11 +4,11 @@
 
 import { assert } from "./assert.ts";
 
-// Addresses are stored plus one. Fresh memory, which the kernel fills with zeros, is then an empty table.
+// The hash table stores each address plus one, so that fresh memory, which the kernel fills with zeros, is an empty table.
 const EMPTY = 0;
 const REMOVED = -1;
 const SLOTS_MIN = 64;
-/** Slots rehashed per insertion during a resize. The table doubles, so rehashing ends long before it is full again. */
+/** Slots rehashed per insertion while the hash table is resized. The table doubles, so rehashing ends long before it is full again. */
 const MOVED_PER_INSERT = 16;
 
 interface Slots {
@@ -23,31 +23,31 @@ const newSlots = (count: number): Slots => ({
   mask: count - 1,
 });
 
-/** Maps hashes to addresses: numbers from 0 whose meaning the owner knows. Each address may be inserted only once. */
+/** A hash table from hashes to addresses: non-negative numbers by which the caller finds its items. Insert each address only once. */
 export class AddressTable {
   #slots = newSlots(SLOTS_MIN);
   /** During a resize, the old hash table, which is being rehashed into `#slots`. Slots before `#moved` are done. */
   #old: Slots | undefined;
   #moved = 0;
-  /** Number of slots that are not empty, removed ones included. */
+  /** Number of hash table slots that are not empty, tombstones included. */
   #used = 0;
   #size = 0;
   #probeSlots = this.#slots;
   #probeAt = 0;
   #probeHash = 0;
 
-  /** Number of addresses in the table. */
+  /** Number of addresses in the hash table. */
   get size(): number {
     return this.#size;
   }
 
-  /** Bytes of memory that the table takes. */
+  /** Bytes of memory that the hash table takes. */
   get bytes(): number {
     const slots = this.#slots.addresses.length + (this.#old?.addresses.length ?? 0);
     return slots * (Float64Array.BYTES_PER_ELEMENT + Uint32Array.BYTES_PER_ELEMENT);
   }
 
-  /** The first address whose hash is `hash`, or -1. */
+  /** Starts a hash table lookup: returns the first address that is stored under `hash`, or -1. */
   first(hash: number): number {
     this.#probeHash = hash;
     this.#probeSlots = this.#slots;
@@ -55,7 +55,7 @@ export class AddressTable {
     return this.#probe();
   }
 
-  /** The next address with the hash of the last `first`, or -1. The table must not have changed since. */
+  /** Continues the lookup that `first` began: returns the next address with that hash, or -1. The table must not have changed since. */
   next(): number {
     this.#probeAt = (this.#probeAt + 1) & this.#probeSlots.mask;
     return this.#probe();
@@ -78,7 +78,7 @@ export class AddressTable {
     }
   }
 
-  /** Adds an address. */
+  /** Adds an item's address to the hash table under `hash`. */
   insert(hash: number, address: number): void {
     assert(address >= 0, "An address must not be negative");
     if (this.#old !== undefined) this.#move(MOVED_PER_INSERT);
@@ -87,7 +87,7 @@ export class AddressTable {
     this.#size += 1;
   }
 
-  /** Removes an address. */
+  /** Removes an item's address, which is stored under `hash`, from the hash table. */
   remove(hash: number, address: number): void {
     const isHere = take(this.#slots, hash, address);
     const isThere = this.#old !== undefined && take(this.#old, hash, address);

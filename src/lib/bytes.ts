@@ -4,7 +4,7 @@ import { assert } from "./assert.ts";
 
 const TWO_32 = 0x1_00_00_00_00;
 
-/** The next multiple of eight. */
+/** Rounds a number of bytes up to a multiple of eight. */
 export const align8 = (bytes: number): number => Math.ceil(bytes / 8) * 8;
 
 /** Returns a `DataView` over the same memory as `bytes`. */
@@ -21,7 +21,7 @@ export function putU64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / TWO_32), true);
 }
 
-/** Reads 64 bits; -1 when the value is not a safe integer, so that damaged bytes are refused and not rounded. */
+/** Reads an unsigned 64-bit integer; -1 when it is not a safe integer, so that damaged bytes are refused and not rounded. */
 export function getU64(view: DataView, at: number): number {
   const high = view.getUint32(at + 4, true);
   return high > 0x1f_ff_ff ? -1 : high * TWO_32 + view.getUint32(at, true);
@@ -59,42 +59,42 @@ export function isZero(bytes: Uint8Array): boolean {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** UTF-8 bytes of a text. */
+/** Encodes a text as UTF-8 bytes. */
 export const encodeText = (text: string): Uint8Array => encoder.encode(text);
 
-/** Text of UTF-8 bytes; invalid bytes are replaced. */
+/** Decodes UTF-8 bytes into a text; invalid bytes are replaced. */
 export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
-/** A text with one character per byte: different byte strings give different texts. */
+/** Decodes bytes into a text with one character per byte, so that different byte strings give different texts. */
 export const decodeLatin1 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
 
-/** A byte array that grows when needed, for data that is built rarely: commands, derived files. */
+/** A byte buffer that grows when needed, for encoding log commands, state files and messages. */
 export class ByteWriter {
   bytes: Uint8Array;
   length = 0;
   #view: DataView;
 
-  /** @param capacity Initial size in bytes. */
+  /** @param capacity Initial size of the buffer in bytes. */
   constructor(capacity = 256) {
     this.bytes = new Uint8Array(new ArrayBuffer(capacity));
     this.#view = viewOf(this.bytes);
   }
 
-  /** Discards the written bytes and keeps the memory. */
+  /** Discards the bytes written to the buffer, and keeps its memory. */
   clear(): this {
     this.length = 0;
     return this;
   }
 
-  /** The bytes written so far, not copied. */
+  /** Returns the bytes written to the buffer so far, without copying them. */
   written(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
   /**
-   * Reserves `count` bytes, and returns the position of the first. This may replace `bytes` and the view: call it before an
-   * expression that uses them, never among the arguments of one of their methods.
+   * Reserves `count` bytes in the buffer, and returns the position of the first. Growing the buffer replaces `bytes` and
+   * its `DataView`: call `reserve` before an expression that uses them, never among the arguments of one of their methods.
    */
   reserve(count: number): number {
     const at = this.length;
@@ -138,7 +138,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** Overwrites a 32-bit field that was reserved before. */
+  /** Overwrites a 32-bit field that was reserved earlier in the buffer. */
   patchU32(at: number, value: number): void {
     this.#view.setUint32(at, value, true);
   }

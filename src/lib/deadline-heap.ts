@@ -1,5 +1,5 @@
 // Deadlines, soonest first: a binary heap in two typed arrays. Each deadline stores the address of the item that it belongs to,
-// such as a key that expires. The heap reports the position of every deadline to its owner, which can then remove one at once.
+// such as a key that expires. The heap reports the position of every deadline to its caller, which can then remove a deadline without a search.
 
 /** A heap of deadlines, each with the address of its item. */
 export class DeadlineHeap {
@@ -10,9 +10,8 @@ export class DeadlineHeap {
   #size = 0;
 
   /**
-   * @param capacityMin Deadlines that fit at first. The heap grows when it must, and shrinks again down to this.
-   * @param placed Called with the position of a deadline whenever it changes. The owner keeps it for `remove` and
-   *   `readdress`.
+   * @param capacityMin Initial number of deadlines that the heap can hold. The heap grows when it must, and shrinks again to this size.
+   * @param placed Called with a deadline's heap position whenever it changes. The caller keeps the position for `remove` and `readdress`.
    */
   constructor(capacityMin: number, placed: (address: number, place: number) => void) {
     this.#capacityMin = capacityMin;
@@ -37,7 +36,7 @@ export class DeadlineHeap {
     this.#rise(this.#size - 1, deadlineMs, address);
   }
 
-  /** Removes the deadline at a position. */
+  /** Removes the deadline at a position in the heap. */
   remove(place: number): void {
     this.#size -= 1;
     const last = this.#size;
@@ -53,7 +52,7 @@ export class DeadlineHeap {
     if (length > this.#capacityMin && this.#size < length / 4) this.#resize(length / 2);
   }
 
-  /** Notes that the item of the deadline at `place` has moved to another address. */
+  /** Updates the deadline at heap position `place` after its item, such as an expiring key, has moved to another address. */
   readdress(place: number, address: number): void {
     this.#addresses[place] = address;
   }
@@ -66,7 +65,7 @@ export class DeadlineHeap {
   /** Addresses of the items whose deadline has passed, soonest first, at most `max`. */
   due(nowMs: number, max: number): readonly number[] {
     const due: number[] = [];
-    /** Candidates for the next result, as a second heap: positions of passed deadlines whose parents are already in `due`. */
+    /** A second heap with the candidates for the next result: positions of passed deadlines whose heap parents are already in `due`. */
     const next: number[] = [];
     const timeOf = (at: number): number => this.#times[next[at] as number] as number;
     const swap = (one: number, other: number): void => {

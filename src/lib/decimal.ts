@@ -1,8 +1,8 @@
 // Numbers with all digits of their text. A double keeps 15 digits of a decimal; `Decimal` keeps the others, too.
 
-/** Longer numbers are refused: the time to convert them grows with the square of their length. */
+/** Maximum characters of a number. Longer numbers are refused: the time to convert them grows with the square of their length. */
 export const NUMBER_CHARS_MAX = 1024;
-/** Maximum number of digits after the point, which an exponent can add without any characters. */
+/** Maximum number of digits after the decimal point. An exponent can add many such digits to a short text. */
 const SCALE_MAX = 2048;
 /** A decimal number with at most this many characters and no exponent survives a round trip through a double. */
 const DOUBLE_CHARS = 15;
@@ -22,7 +22,7 @@ export class Decimal {
   readonly #scale: number;
   readonly #isText: boolean;
 
-  /** @param isText Whether JSON shows the number as a text. */
+  /** @param isText Whether the decimal is written to JSON as a string instead of a number. */
   constructor(unscaled: bigint, scale: number, isText = false) {
     this.#unscaled = unscaled;
     this.#scale = scale;
@@ -37,7 +37,7 @@ export class Decimal {
     return parse(String(value)) ?? whole(BigInt(value));
   }
 
-  /** The nearest double. Infinite when the number is out of range. */
+  /** The double that is nearest to this decimal. Infinite when the decimal is out of range. */
   get double(): number {
     return Number(this.toString());
   }
@@ -65,7 +65,7 @@ export class Decimal {
     return scale === 0 ? unscaled : new Decimal(unscaled, scale);
   }
 
-  /** All digits, without an exponent. */
+  /** Formats the decimal with all its digits, without an exponent. */
   toString(): string {
     if (this.#scale === 0) return this.#unscaled.toString();
     const isNegative = this.#unscaled < 0n;
@@ -98,8 +98,8 @@ function parse(text: string): Decimal | undefined {
 }
 
 /**
- * The value of a number in JSON: a double if that keeps all digits, otherwise a bigint or a `Decimal`. Undefined when it is
- * too large for a double or has too many digits.
+ * Parses a JSON number without losing digits: into a double if that keeps all digits, otherwise a bigint or a `Decimal`.
+ * Undefined when the number is too large for a double or has too many digits.
  */
 export function exactNumber(source: string): Numeric | undefined {
   // Adding 0 turns -0 into 0.

@@ -1,7 +1,7 @@
 // Reasons for which a node stops or a command fails, and the exit status of each. A node that cannot serve must stop: it would
 // otherwise pass health checks and accept connections.
 
-/** Exit status per reason. Both are part of the interface: supervisors use the numbers, programs use the names. */
+/** The exit status for each fatal reason. Both are a public interface: supervisors use the numbers, and programs use the names. */
 export const EXIT_CODES = {
   ok: 0,
   unexpected: 1,
@@ -41,22 +41,20 @@ export class FatalError extends Error {
   }
 }
 
-/** A disk operation has failed. Another attempt may succeed. */
+/** The error for a failed disk operation. Another attempt may succeed. */
 export class DiskFailure extends Error {
   override readonly name: string = "DiskFailure";
 }
 
-/**
- * Stored records cannot be read, because their file is damaged or the disk cannot read it there. All other records can be read.
- */
+/** The error for stored records that cannot be read, because of damage in their file or a disk error. All other records can be read. */
 export class DamagedRecords extends DiskFailure {
   override readonly name = "DamagedRecords";
-  /** Whether other nodes have the same records, and this node is fetching them. */
+  /** Whether other nodes have copies of the damaged records, and this node is fetching them. */
   readonly isRepairing: boolean;
-  /** Offset at which a reader can continue in the same partition; undefined when the read was not of a single partition. */
+  /** The offset after the damaged records at which a reader can continue; undefined when the read was not of a single partition. */
   readonly nextOffset: number | undefined;
 
-  /** @param message Names the file, the position and what is wrong there. */
+  /** @param message Names the damaged file, the position in it, and what is wrong there. */
   constructor(message: string, isRepairing: boolean, nextOffset?: number) {
     super(message);
     this.isRepairing = isRepairing;

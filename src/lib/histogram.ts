@@ -1,15 +1,15 @@
-// A histogram in plain numbers. Recording takes a short search and two additions. The numbers are read on scrape.
+// A histogram for metrics, in plain numbers. Recording takes a short search and two additions. Prometheus scrapes read the numbers.
 
-/** Counts observations per bucket. The bounds are upper and inclusive, as in Prometheus. */
+/** A histogram that counts observations per bucket. The bucket bounds are upper and inclusive, as in Prometheus. */
 export class Histogram {
   readonly bounds: Float64Array;
   /** Observations per bucket, not cumulative. An extra last bucket counts the values above all bounds. */
   readonly counts: Float64Array;
-  /** The sum of all observations, and their number. */
+  /** The sum of all values that the histogram has observed, and their number. */
   readonly #totals: Float64Array;
 
   /**
-   * @param bounds Upper bounds, ascending, in the unit of the recorded values.
+   * @param bounds Upper bounds of the histogram's buckets, ascending, in the unit of the recorded values.
    * @param memory Where the numbers are stored: `Histogram.size(bounds)` doubles, which another thread may read.
    */
   constructor(
@@ -34,7 +34,7 @@ export class Histogram {
     return this.#totals[1] as number;
   }
 
-  /** Records one observation. Allocates nothing. */
+  /** Records one observation in the histogram. Allocates nothing. */
   record(value: number): void {
     let low = 0;
     let high = this.bounds.length;
@@ -49,6 +49,6 @@ export class Histogram {
   }
 }
 
-/** `count` bounds that double from `first` on: suitable for latencies and for sizes. */
+/** Returns `count` histogram bucket bounds that double from `first` on: suitable for latencies and for sizes. */
 export const doublingBounds = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, i) => first * 2 ** i);

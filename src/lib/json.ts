@@ -14,15 +14,15 @@ export type Json =
   | readonly Json[]
   | { readonly [key: string]: Json };
 
-/** Deeper nesting is refused: later code may process a value recursively. */
+/** Maximum nesting of JSON. Deeper nesting is refused, because later code may process a value recursively. */
 export const JSON_DEPTH_MAX = 200;
 
 /**
- * Finds texts with numbers that a double may not hold: 16 digits may exceed 2^53, an exponent of three digits may exceed a
- * double. It may also match in a string.
+ * Matches JSON text with numbers that a double may not hold: 16 digits may exceed 2^53, and an exponent of three digits
+ * may exceed a double's range. The pattern may also match inside a JSON string.
  */
 const HAS_LARGE = /(?:^|[^.\d])\d{16}|\d[eE]\+?\d{3}/;
-/** Finds numbers with 15 digits or more, or with an exponent of three digits. They may also be in a string. */
+/** Matches JSON numbers with 15 digits or more, or with an exponent of three digits. It may also match inside a JSON string. */
 const LONG_NUMBER = /[\d.]{16,}(?:[eE][+-]?\d+)?|\d[eE][+-]?\d{3,}/g;
 
 type Reviver = (key: string, value: unknown, context?: { readonly source?: string }) => unknown;
@@ -46,7 +46,7 @@ export const parseExactJson = (text: string): Json => parse(text, hasInexactNumb
 const INTEGERS = exactReviver(false);
 const ALL = exactReviver(true);
 
-/** Whether a number in a text may have more digits than a double keeps. Most long numbers are the full text of a double. */
+/** Whether a number in JSON text may have more digits than a double keeps. Most long numbers are just a double printed in full. */
 function hasInexactNumber(text: string): boolean {
   LONG_NUMBER.lastIndex = 0;
   for (let match = LONG_NUMBER.exec(text); match !== null; match = LONG_NUMBER.exec(text)) {
@@ -89,7 +89,7 @@ function writeSlowly(value: Json): string {
 const QUOTE = 34;
 const BACKSLASH = 92;
 
-/** The deepest nesting of brackets outside strings. */
+/** The deepest nesting of brackets in JSON text, ignoring brackets inside strings. */
 function depthOf(text: string): number {
   let depth = 0;
   let deepest = 0;
@@ -107,7 +107,7 @@ function depthOf(text: string): number {
   return deepest;
 }
 
-/** Position of the closing quote of the string that begins at `start`. */
+/** Position of the closing quote of the JSON string that begins at `start`. */
 function endOfString(text: string, start: number): number {
   let end = text.indexOf('"', start + 1);
   while (end > 0) {
@@ -119,7 +119,7 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-/** Punctuation, numbers and literals. Strings are scanned by hand: a long one is too much for a regular expression. */
+/** Matches JSON punctuation, numbers and literals. Strings are scanned by hand: a long string is too much for a regular expression. */
 const TOKEN =
   /[\t\n\r ]*(?:([[\]{},:])|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.])|(?:true|false|null)(?!\w))/y;
 const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
@@ -179,7 +179,7 @@ export function jsonErrorAt(text: string): number | undefined {
   }
 }
 
-/** Position after the string that begins at `start`; undefined when the string is invalid. */
+/** Position after the JSON string that begins at `start`; undefined when the string is invalid. */
 function afterString(text: string, start: number): number | undefined {
   for (let i = start + 1; i < text.length; i++) {
     const code = text.charCodeAt(i);

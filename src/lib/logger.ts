@@ -1,8 +1,8 @@
-// Diagnostics as JSON lines on standard error: one line per state change, none per request.
+// The logger: writes diagnostics as JSON lines to standard error, one line per state change and none per request.
 
 import { LOG_MESSAGES } from "./log-messages.ts";
 
-/** Events that an operator has to act on or to decide about. `docs/operating/recovery.md` explains each of them. */
+/** Log events that an operator has to act on or to decide about. `docs/operating/recovery.md` explains each of them. */
 export const ASKING_EVENTS: ReadonlySet<string> = new Set([
   "certificate_expired",
   "certificate_not_shown",
@@ -23,15 +23,15 @@ export const ASKING_EVENTS: ReadonlySet<string> = new Set([
 ]);
 const PAGE = { see: "ayder docs recovery" };
 
-/** Lines below this level are not written. */
+/** The severity of a log line. Lines below the configured level are not written. */
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
 const RANK: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-/** `json`: one JSON object per line. `text`: lines for people. */
+/** The format of log output. `json`: one JSON object per line. `text`: lines for people. */
 export type LogFormat = "json" | "text";
 
-/** Events that the text format omits: the startup summary covers `default_token`, and `slow_turn` is for measurements. */
+/** Log events that the text format omits: the startup summary covers `default_token`, and `slow_turn` is for measurements. */
 const ONLY_FOR_PROGRAMS: readonly unknown[] = ["default_token", "slow_turn"];
 
 /** Converts a JSON log line to the given format. Returns an empty string for events that the text format omits. */
@@ -41,7 +41,7 @@ export function inFormat(format: LogFormat, line: string): string {
   return ONLY_FOR_PROGRAMS.includes(entry["event"]) ? "" : textOf(entry);
 }
 
-/** `13:04:05 Warning: The disk is full, free_bytes 120`: the text format. A caller's own message replaces the fields. */
+/** Formats a log event as text: `13:04:05 Warning: The disk is full, free_bytes 120`. A caller's own message replaces the fields. */
 function textOf(entry: Readonly<Record<string, unknown>>): string {
   const { time, level, component: _, event, message, stack, see, ...facts } = entry;
   const label = { warn: "Warning: ", error: "Error: " }[String(level)] ?? "";
@@ -52,7 +52,7 @@ function textOf(entry: Readonly<Record<string, unknown>>): string {
   return [`${String(time).slice(11, 19)} ${label}${said}`, ...more.filter(Boolean), ""].join("\n");
 }
 
-/** Writes one JSON line: `time`, `level`, `component`, a fixed `event` name, a `message` for people, and further fields. */
+/** A logger. Each call writes one JSON line: `time`, `level`, `component`, a fixed `event` name, a `message` for people, and more fields. */
 export interface Logger {
   debug(event: string, fields?: Readonly<Record<string, unknown>>): void;
   info(event: string, fields?: Readonly<Record<string, unknown>>): void;

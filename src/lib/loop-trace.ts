@@ -1,13 +1,13 @@
-// Records what the event loop is doing, in memory that another thread can read. When the loop is blocked, the watching thread
-// sees that here, and also what the loop was doing.
+// Records what the event loop is doing, in memory that a watchdog thread can read. The watchdog can then detect a blocked
+// event loop, and report what the loop was doing.
 
-/** Indexes of the Int32 fields at the start of the shared memory. */
+/** Indexes of the Int32 fields at the start of the memory that the event loop shares with the watchdog thread. */
 const BEATS = 0;
 const IS_PAUSED = 1;
 const REQUEST = 2;
 const PART = 3;
 const HEAD_BYTES = 16;
-/** Each route or phase name has a slot in the shared memory: a length, then UTF-8. Slot 0 is the empty name. */
+/** Each route or phase name has a slot in the memory shared with the watchdog: a length, then UTF-8. Slot 0 is the empty name. */
 const NAME_BYTES = 64;
 const NAMES = 512;
 
@@ -15,31 +15,31 @@ const NAMES = 512;
 export interface LoopState {
   /** The event loop's heartbeat counter, which `beat` increments. */
   readonly beats: number;
-  /** Whether the loop may be blocked, because the node is running a long task on purpose. */
+  /** Whether the event loop is allowed to be blocked, because the node is running a long task on purpose. */
   readonly isPaused: boolean;
-  /** Route of the last request that has begun; empty when there was none. */
+  /** Route of the last HTTP request that the event loop began to handle; empty when there was none. */
   readonly request: string;
   /** The running phase of the replica's loop; empty between two iterations. */
   readonly part: string;
 }
 
-/** Used by the thread whose event loop is recorded. Each call costs one store into memory. */
+/** Lets a thread record what its event loop is doing, for the watchdog thread. Each call costs one store into memory. */
 export class LoopTrace {
   readonly memory = new SharedArrayBuffer(HEAD_BYTES + NAMES * NAME_BYTES);
   readonly #head = new Int32Array(this.memory, 0, HEAD_BYTES / 4);
   readonly #numbers = new Map<string, number>([["", 0]]);
 
-  /** Shows that the loop is not blocked. Must be called regularly. */
+  /** Shows the watchdog that the event loop is not blocked. Must be called regularly. */
   beat(): void {
     Atomics.add(this.#head, BEATS, 1);
   }
 
-  /** Sets whether the loop may be blocked from now on. */
+  /** Tells the watchdog whether the event loop is allowed to be blocked from now on. */
   pause(isPaused: boolean): void {
     Atomics.store(this.#head, IS_PAUSED, Number(isPaused));
   }
 
-  /** Returns the id of a name, to pass to `request`. After 511 names, new ones get 0, the id of the empty name. */
+  /** Returns the id of a route name, to pass to `request`. After 511 names, new names get 0, the id of the empty name. */
   numberOf(name: string): number {
     const known = this.#numbers.get(name);
     if (known !== undefined) return known;
@@ -53,7 +53,7 @@ export class LoopTrace {
     return number;
   }
 
-  /** Records that a request begins. `number` is the id of its route, from `numberOf`. */
+  /** Records for the watchdog that an HTTP request begins. `number` is the id of its route, from `numberOf`. */
   request(number: number): void {
     this.#head[REQUEST] = number;
   }

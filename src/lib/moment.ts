@@ -1,5 +1,5 @@
-// Gives an incremental scan of sorted lists a snapshot view, without copying the lists, though they change between its steps.
-// Code that is about to change a list item first calls `mustSee`, and passes the old item to the scan if the answer is true.
+// Gives an incremental scan a snapshot view of sorted lists that change between its steps, without copying the lists. Code
+// that is about to change a list item first calls `mustSee`, and passes the old item to the scan if the answer is true.
 
 /** The cursor of a snapshot scan, ordered by list number and key, and the items ahead of it that have since changed. */
 export class Moment {

@@ -1,4 +1,4 @@
-// Finds the known name that a mistyped one probably means.
+// Finds the known name that is most similar to a mistyped name, for suggestions in error messages.
 
 /**
  * Returns the candidate with the smallest edit distance to the name. If several have the same distance, prefers one that begins
@@ -17,7 +17,7 @@ export function nearestOf(name: string, candidates: Iterable<string>): string {
   return best;
 }
 
-/** Like `nearestOf`, but undefined when more than a third of the name is different. */
+/** Returns the candidate most similar to a name, like `nearestOf`, but undefined when more than a third of the name is different. */
 export function nearOf(name: string, candidates: Iterable<string>): string | undefined {
   const nearest = nearestOf(name, candidates);
   return editDistance(name, nearest) <= Math.max(1, name.length / 3) ? nearest : undefined;

@@ -1,10 +1,11 @@
-// A sorted list of addresses, which are numbers whose items the owner knows. It consists of blocks of numbers, without an
-// object per key. A binary search finds the block, and then the place in it. A full block is split in two.
+// A sorted list of addresses: numbers by which the caller finds its items, such as keys. The list consists of blocks of
+// numbers, without an object per item. A binary search finds the block, and then the position in it. A full block is split
+// in two.
 
 import { assert } from "./assert.ts";
 
 interface Block {
-  /** The array grows on demand, because most lists are short: a typical namespace has few keys. */
+  /** The addresses in one block of a sorted list. The array grows on demand, because a typical key-value namespace has few keys. */
   addresses: Float64Array;
   count: number;
 }
@@ -12,40 +13,38 @@ interface Block {
 /** Compares the item at an address with the search key: negative when the item sorts first, 0 when they are equal. */
 export type Compare = (address: number) => number;
 
-/** A sorted list of addresses. The owner compares their items, of which no two may be equal. */
+/** A list of item addresses, sorted by their items. The caller compares the items, of which no two may be equal. */
 export class OrderedAddresses {
   readonly #blockAddressesMax: number;
   readonly #memory: { bytes: number };
   #blocks: Block[] = [];
   #size = 0;
-  /** Where the last search ended: the block, and the position in it. */
+  /** Where the last search in the sorted list ended: the block, and the position in that block. */
   #block = 0;
   #place = 0;
 
   /**
-   * @param blockAddressesMax Addresses in one block, at most; at least 2.
-   * @param memory Counter for the bytes that all lists of an owner take.
+   * @param blockAddressesMax Maximum number of addresses in one block of the sorted list; at least 2.
+   * @param memory Counter for the bytes that all of the caller's lists take together.
    */
   constructor(blockAddressesMax: number, memory: { bytes: number }) {
     this.#blockAddressesMax = blockAddressesMax;
     this.#memory = memory;
   }
 
-  /** Number of addresses in the list. */
+  /** Number of addresses in the sorted list. */
   get size(): number {
     return this.#size;
   }
 
-  /** The address for which `compare` returns 0; -1 when there is none. */
+  /** Searches the sorted list for the address for which `compare` returns 0; -1 when there is none. */
   find(compare: Compare): number {
     this.#seek(compare);
     const address = this.#here();
     return address >= 0 && compare(address) === 0 ? address : -1;
   }
 
-  /**
-   * The addresses in order, from the first whose item does not come before the wanted one. The list must not change meanwhile.
-   */
+  /** Yields the addresses in sort order, from the first item that is not below the search key. The list must not change meanwhile. */
   *from(compare: Compare): Iterable<number> {
     this.#seek(compare);
     let place = this.#place;
@@ -56,12 +55,12 @@ export class OrderedAddresses {
     }
   }
 
-  /** All addresses, in order. */
+  /** All addresses of the list, in the sort order of their items. */
   all(): Iterable<number> {
     return this.from(() => 1);
   }
 
-  /** Yields all addresses in order and subtracts the list's memory from the counter. The list must not be used afterwards. */
+  /** Yields all addresses in sort order, and subtracts the list's bytes from the memory counter. The list must not be used afterwards. */
   *drain(): Iterable<number> {
     for (const { addresses, count } of this.#blocks) {
       for (let i = 0; i < count; i++) yield addresses[i] as number;
@@ -69,7 +68,7 @@ export class OrderedAddresses {
     }
   }
 
-  /** Adds an address at the position where the last `find` has searched for it without finding it. */
+  /** Inserts an address into the sorted list, at the position where the last, unsuccessful `find` ended. */
   insert(address: number): void {
     this.#size += 1;
     let block = this.#blocks[this.#block];
@@ -89,14 +88,14 @@ export class OrderedAddresses {
     block.count += 1;
   }
 
-  /** Replaces the address that the last `find` has returned. */
+  /** Replaces the address that the last `find` in the sorted list has returned. */
   replace(address: number, by: number): void {
     assert(this.#here() === address, "Only the address that was just found may be replaced");
     const block = this.#blocks[this.#block] as Block;
     block.addresses[this.#place] = by;
   }
 
-  /** Removes the address that the last `find` has returned. */
+  /** Removes the address that the last `find` has returned from the sorted list. */
   remove(address: number): void {
     assert(this.#here() === address, "Only the address that was just found may be removed");
     const block = this.#blocks[this.#block] as Block;
@@ -107,7 +106,7 @@ export class OrderedAddresses {
     else this.#join(block);
   }
 
-  /** Merges a block with the next one, if both together fill at most half a block. */
+  /** Merges a block of the sorted list with the next block, if both together fill at most half a block. */
   #join(block: Block): void {
     const next = this.#blocks[this.#block + 1];
     if (next === undefined || 2 * (block.count + next.count) > this.#blockAddressesMax) return;
@@ -137,7 +136,7 @@ export class OrderedAddresses {
       : (block.addresses[this.#place] as number);
   }
 
-  /** Moves to the first address whose item does not come before the wanted one, or after the last address of its block. */
+  /** Moves the list's cursor to the first item that is not below the search key, or past the last address of its block. */
   #seek(compare: Compare): void {
     let low = 0;
     let high = this.#blocks.length;
@@ -152,7 +151,7 @@ export class OrderedAddresses {
   }
 
   #append(at: number): Block {
-    // A list's first block starts small. Later blocks get the full capacity at once, since they are likely to fill up.
+    // A sorted list's first block starts small. Later blocks get the full capacity at once, since they are likely to fill up.
     const capacity = this.#blocks.length === 0 ? 2 : this.#blockAddressesMax;
     const block = { addresses: new Float64Array(capacity), count: 0 };
     this.#memory.bytes += block.addresses.byteLength;
@@ -161,7 +160,7 @@ export class OrderedAddresses {
     return block;
   }
 
-  /** Splits a full block. Returns the half that contains the current position. */
+  /** Splits a full block of the sorted list. Returns the half that contains the current position. */
   #split(block: Block): Block {
     const half = this.#blockAddressesMax >>> 1;
     const at = this.#block;

@@ -10,7 +10,7 @@ export class Prng {
   readonly #seed: number;
   readonly #state = new Uint32Array(4);
 
-  /** @param seed Any integer, of which only the low 32 bits are used. */
+  /** @param seed The generator's seed: any integer, of which only the low 32 bits are used. */
   constructor(seed: number) {
     this.#seed = seed >>> 0;
     let mixed = this.#seed;
@@ -20,7 +20,7 @@ export class Prng {
     }
   }
 
-  /** The next number in [0, 2^32). */
+  /** The next pseudo-random integer in [0, 2^32). */
   u32(): number {
     const [a = 0, b = 0, c = 0, d = 0] = this.#state;
     const result = Math.imul(rotate(Math.imul(b, 5), 7), 9) >>> 0;
@@ -33,13 +33,13 @@ export class Prng {
     return result;
   }
 
-  /** An integer in [0, limit). The bias is below limit / 2^32. */
+  /** A pseudo-random integer in [0, limit). The bias is below limit / 2^32. */
   below(limit: number): number {
     assert(limit > 0 && limit <= TWO_TO_32, `Cannot draw a number below ${limit}`);
     return Math.floor((this.u32() / TWO_TO_32) * limit);
   }
 
-  /** True with the given probability. Always draws one number, also for 0 and 1. */
+  /** Returns true with the given probability. Always draws one pseudo-random number, even for the probabilities 0 and 1. */
   chance(probability: number): boolean {
     return this.u32() / TWO_TO_32 < probability;
   }

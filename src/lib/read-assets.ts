@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 
-/** A file of a page, ready to be sent. */
+/** A file of an embedded web page, ready to be sent over HTTP. */
 export interface Asset {
   readonly type: string;
   readonly text: string;
@@ -19,16 +19,16 @@ const TYPES: Readonly<Record<string, string>> = {
   json: "application/json",
   sh: "text/plain; charset=utf-8",
   yml: "text/plain; charset=utf-8",
-  // The modules import each other with the ending `.ts`; browsers only check the content type.
+  // Serve `.ts` files as JavaScript: a page's modules import each other with that ending, and browsers check only the content type.
   ts: "text/javascript; charset=utf-8",
 };
 
-/** Imports of modules from other folders. All files of a page are served from one folder. */
+/** Matches imports from other folders, which must be rewritten because all files of a web page are served from one folder. */
 const DISTANT_IMPORT = /(from\s*)"\.\.\/[^"]*\/([^/"]+)"/g;
 
 /**
- * The files of a page by path. `/` is the HTML page.
- * @param places Files, or folders with files, from `src` on.
+ * Reads the files of a web page, and returns them by URL path. `/` is the HTML page.
+ * @param places Files, or folders with files, relative to `src`.
  */
 export function readAssets(...places: readonly string[]): Record<string, Asset> {
   const transpiler = new Bun.Transpiler({ loader: "ts", target: "browser" });

@@ -1,4 +1,4 @@
-// A hash for tables whose keys are chosen by clients. Each process draws a secret of its own, so that a client cannot choose
+// A hash function for hash tables whose keys are chosen by clients. Each process draws a secret of its own, so that a client cannot choose
 // keys with equal hashes, which would make every search slow. It is HalfSipHash-1-3, which Linux uses for the same purpose.
 
 const [SECRET_LOW = 0, SECRET_HIGH = 0] = crypto.getRandomValues(new Uint32Array(2));
@@ -7,7 +7,7 @@ const rotate = (word: number, bits: number): number => (word << bits) | (word >>
 
 /**
  * A 32-bit hash of `bytes` and a number. It differs between processes: never write it to a file or send it.
- * @param low First half of the secret, drawn when the process started. Only tests pass another one.
+ * @param low First half of the hash's secret key, drawn when the process started. Only tests pass another one.
  */
 export function secretHash(
   bytes: Uint8Array,
@@ -51,7 +51,7 @@ const wordAt = (bytes: Uint8Array, at: number): number =>
   ((bytes[at + 2] as number) << 16) |
   ((bytes[at + 3] as number) << 24);
 
-/** The last bytes, with the length of the input in the highest byte. */
+/** The last input word of HalfSipHash: the remaining bytes, with the length of the input in the highest byte. */
 function restOf(bytes: Uint8Array, from: number): number {
   let word = bytes.length << 24;
   for (let at = from; at < bytes.length; at++) word |= (bytes[at] as number) << (8 * (at - from));

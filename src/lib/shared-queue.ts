@@ -6,10 +6,10 @@
 
 import { assert } from "./assert.ts";
 
-/** How many 64-bit numbers the head of each frame has. The kind of a frame defines their meaning, and how many are used. */
+/** How many 64-bit numbers the header of each frame between threads has. The frame's kind defines their meaning, and how many are used. */
 export const FRAME_NUMBERS = 11;
 
-/** Int32 fields at the start of the memory: bytes published, bytes read, and what each side waits for. */
+/** Int32 fields at the start of the queue's shared memory: bytes published, bytes read, and whether the reader or the writer waits. */
 const PUBLISHED = 0;
 const TAKEN = 1;
 const IS_READER_RESTING = 2;
@@ -24,7 +24,7 @@ const PIECE = -2;
 
 const frameBytes = (byteCount: number): number => BYTES_AT + ((byteCount + 7) & ~7);
 
-/** Creates the memory of a queue. @param bytes A power of two. */
+/** Creates the shared memory for a queue between two threads. @param bytes A power of two. */
 export function queueMemory(bytes: number): SharedArrayBuffer {
   assert((bytes & (bytes - 1)) === 0, `A queue must have a power of two as its size, not ${bytes}`);
   return new SharedArrayBuffer(FIELDS_BYTES + bytes);
@@ -43,7 +43,7 @@ class Block {
   }
 }
 
-/** The side of a queue that writes. `begin` a frame, fill in its numbers and bytes at once, and `publish`. */
+/** The writing end of a queue between two threads. `begin` a frame, fill in its numbers and bytes at once, and `publish`. */
 export class QueueWriter {
   /** The current frame's numeric fields start at `numbers[at]`, and its payload at byte `from`. */
   numbers: Float64Array;
@@ -57,13 +57,13 @@ export class QueueWriter {
   #written = 0;
   #published = 0;
   #taken = 0;
-  /** Frames that wait for space in the queue, oldest first, from index `#waitingFrom` on. */
+  /** Frames that wait for space in the shared-memory queue, oldest first, from index `#waitingFrom` on. */
   #waiting: Block[] = [];
   #waitingFrom = 0;
-  /** Bytes of the first waiting frame that were already copied into the queue. */
+  /** Bytes of the oldest waiting frame that were already copied into the shared-memory queue. */
   #crossed = 0;
 
-  /** @param wake Wakes the reader, which then calls `drain`. */
+  /** @param wake Wakes the thread that reads the queue, which then calls `drain`. */
   constructor(memory: SharedArrayBuffer, wake: () => void) {
     this.#fields = new Int32Array(memory, 0, FIELDS_BYTES / 4);
     this.#ring = new Block(memory, FIELDS_BYTES);
@@ -73,7 +73,7 @@ export class QueueWriter {
     this.bytes = this.#ring.bytes;
   }
 
-  /** Starts a frame with room for `byteCount` bytes. */
+  /** Starts a frame for the other thread, with room for `byteCount` bytes of payload. */
   begin(kind: number, byteCount: number): void {
     const length = frameBytes(byteCount);
     const isInOrder = this.#waitingFrom === this.#waiting.length;
@@ -93,8 +93,8 @@ export class QueueWriter {
   }
 
   /**
-   * Makes all written frames visible to the reader, and wakes the reader if it is waiting. Must be called again when the reader
-   * has freed space in the queue.
+   * Makes all written frames visible to the reading thread, and wakes it if it is idle. Must be called again when the
+   * reader has freed space in the queue.
    */
   publish(): void {
     if (this.#waitingFrom < this.#waiting.length) this.#moveWaiting();
@@ -104,7 +104,7 @@ export class QueueWriter {
     if (Atomics.exchange(this.#fields, IS_READER_RESTING, 0) === 1) this.#wake();
   }
 
-  /** Returns the position of `length` contiguous free bytes; -1 when the queue has no room for them. */
+  /** Returns the position of `length` contiguous free bytes in the shared-memory queue; -1 when it has no room for them. */
   #reserve(length: number): number {
     const at = this.#written & (this.#size - 1);
     const skipped = at + length > this.#size ? this.#size - at : 0;
@@ -125,7 +125,7 @@ export class QueueWriter {
         this.#waitingFrom += 1;
         continue;
       }
-      // Set the flag, then check again: the reader may have freed space before it could see that the writer waits.
+      // Set the writer's waiting flag, then check again: the reader may have freed space in the queue before it could see the flag.
       Atomics.store(this.#fields, IS_WRITER_WAITING, 1);
       if (Atomics.load(this.#fields, TAKEN) === this.#taken) break;
     }
@@ -135,7 +135,7 @@ export class QueueWriter {
     }
   }
 
-  /** Copies a waiting frame into the queue, as a whole or in pieces. Returns false when there is no room for the rest. */
+  /** Copies a waiting frame into the shared-memory queue, whole or in fragments. Returns false when there is no room for the rest. */
   #moveFirst({ bytes }: Block): boolean {
     const pieceMax = this.#size / 4 - BYTES_AT;
     if (bytes.length <= pieceMax) {
@@ -158,7 +158,7 @@ export class QueueWriter {
   }
 }
 
-/** Receives a frame. Its numbers and bytes may be overwritten after the call. */
+/** Receives a frame from another thread. The frame's numbers and bytes may be overwritten after the call. */
 export type TakeFrame = (
   kind: number,
   numbers: Float64Array,
@@ -168,18 +168,18 @@ export type TakeFrame = (
   byteCount: number,
 ) => void;
 
-/** The side of a queue that reads. */
+/** The reading end of a shared-memory queue between two threads. */
 export class QueueReader {
   readonly #fields: Int32Array;
   readonly #ring: Block;
   readonly #take: TakeFrame;
   readonly #wake: () => void;
   #taken = 0;
-  /** A frame that arrives in pieces, and how much of it has arrived. */
+  /** A large frame that is being reassembled from fragments, and how many of its bytes have arrived. */
   #whole: Block | undefined;
   #arrived = 0;
 
-  /** @param wake Wakes the writer, which then calls `publish`. */
+  /** @param wake Wakes the thread that writes to the queue, which then calls `publish`. */
   constructor(memory: SharedArrayBuffer, take: TakeFrame, wake: () => void) {
     this.#fields = new Int32Array(memory, 0, FIELDS_BYTES / 4);
     this.#ring = new Block(memory, FIELDS_BYTES);
@@ -189,7 +189,7 @@ export class QueueReader {
   }
 
   /**
-   * Consumes all published frames, or the first `framesMax`.
+   * Consumes all frames that the writing thread has published, or the first `framesMax`.
    * @returns whether more frames may be waiting. If not, the reader is idle, and the writer wakes it for the next frame.
    */
   drain(framesMax = Number.POSITIVE_INFINITY): boolean {

@@ -1,27 +1,26 @@
-// Memory for tables of many small items. Slots of a few sizes lie in pages, so that a million slots take a few hundred arrays,
-// and no object each. A released slot is used again for the next item of its size. When a quarter of the slots of a size are
-// free, the arena tells the owner which slots to move, so that whole pages can be freed.
-//
-// Sizes grow by a quarter at most: 48, 64, 80, 96, 112, 128, 160, 192, … An item too large for a shared page has its own.
+// A slab allocator for tables of many small items. Slots of a few size classes lie in pages, so that a million slots take
+// a few hundred arrays, and no object each. A released slot is reused for the next item of its size. When a quarter of the
+// slots of a size class are free, the allocator tells its caller which slots to move, so that whole pages can be freed.
+// Size classes grow by a quarter at most: 48, 64, 80, 96, 112, 128, 160, 192, … An item too large for a shared page has its own page.
 
 import { assert } from "./assert.ts";
 import { viewOf } from "./bytes.ts";
 
 /** The page size of a slot allocator, and the largest slot that may share a page. */
 export interface ArenaTuning {
-  /** Bytes of a page of memory, which slots of one size share. */
+  /** Size in bytes of one page of the slot allocator. Slots of one size class share a page. */
   readonly pageBytes: number;
-  /** Slots of more bytes than this have a page of their own. At most `pageBytes`. */
+  /** The allocator gives slots of more bytes than this a page of their own. At most `pageBytes`. */
   readonly sharedSlotBytesMax: number;
 }
 
 /** The smallest slot size: the fixed-size header of a stored key, plus 16 bytes. */
 const SLOT_BYTES_MIN = 48;
 const OWN_PAGE_GRAIN = 4096;
-/** An address is a page's number times this, plus a position in the page. */
+/** A slot's address is its page's number times this constant, plus the slot's position in the page. */
 const ADDRESS_SPAN = 1 << 21;
 const NO_SLOT = 0xff_ff_ff_ff;
-/** Marks a free slot, in its second four bytes. The owner never writes this value there. */
+/** Marks a free slot of the allocator, in bytes 4 to 7 of the slot. Callers never write this value there. */
 const FREE_MARK = 0xff_ff_ff_ff;
 
 interface Page {
@@ -29,36 +28,36 @@ interface Page {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly size: SlotSize;
-  /** Position of the first slot that was never used. */
+  /** Position of the first slot in this allocator page that was never used. */
   fresh: number;
-  /** Position of the slot that was released last. Each released slot holds the position of the next. */
+  /** Head of the page's free list: the position of the slot that was released last. Each released slot holds the position of the next. */
   free: number;
-  /** Number of slots in use in this page. */
+  /** Number of slots in use in this page of the allocator. */
   used: number;
 }
 
-/** All pages whose slots have one size. */
+/** A size class of the slot allocator: all pages whose slots have the same size. */
 interface SlotSize {
   readonly slotBytes: number;
   readonly slotsPerPage: number;
-  /** Pages with free slots, except the one that is being emptied. */
+  /** The size class's pages that have free slots, except the page that is being emptied for compaction. */
   readonly open: Page[];
   pages: number;
-  /** Number of slots in use in all pages of this slot size. */
+  /** Number of slots in use in all pages of this size class. */
   used: number;
 }
 
-/** Allocates slots. Addresses are numbers from 0. The bytes of a slot stay in place until it is released. */
+/** A slab allocator. A slot's address is a non-negative number. The bytes of a slot stay in place until it is released. */
 export class SlotArena {
   readonly #pages: (Page | undefined)[] = [];
-  /** Page numbers that were freed and can be reused. */
+  /** Numbers of freed allocator pages, which new pages can reuse. */
   readonly #freeNumbers: number[] = [];
   readonly #sizes = new Map<number, SlotSize>();
-  /** Size classes that may have too many free slots. */
+  /** Size classes of the allocator that may have so many free slots that they need compaction. */
   readonly #sparse = new Set<SlotSize>();
-  /** The buffer of a freed page, kept for reuse by the next page that holds several slots. */
+  /** The buffer of a freed allocator page, kept for reuse by the next page that holds several slots. */
   #spare: Uint8Array | undefined;
-  /** The page that is being emptied, and the position up to which it was searched. */
+  /** The allocator page that is being emptied for compaction, and the position up to which it was searched for used slots. */
   #emptying: Page | undefined;
   #emptyingAt = 0;
   #pageBytes = 0;
@@ -72,12 +71,12 @@ export class SlotArena {
     this.#tuning = tuning;
   }
 
-  /** Bytes that all pages take. */
+  /** Bytes of memory that all pages of the slot allocator take. */
   get pageBytes(): number {
     return this.#pageBytes;
   }
 
-  /** Sets `bytes`, `view` and `at` to a slot, which is cheaper than returning an object. */
+  /** Points `bytes`, `view` and `at` to the slot at an address, which is cheaper than returning an object. */
   seek(address: number): void {
     const page = this.#pageOf(address);
     this.bytes = page.bytes;
@@ -85,12 +84,12 @@ export class SlotArena {
     this.at = address % ADDRESS_SPAN;
   }
 
-  /** Whether a slot has the size that an item of `bytes` gets. */
+  /** Whether the slot at an address has the size class that an item of `bytes` would get. */
   fits(address: number, bytes: number): boolean {
     return this.#pageOf(address).size.slotBytes === this.#slotBytesFor(bytes);
   }
 
-  /** Allocates a slot of at least `bytes`. Its content is undefined. */
+  /** Allocates a slot of at least `bytes`, and returns its address. The slot's content is undefined. */
   take(bytes: number): number {
     const size = this.#sizeOf(this.#slotBytesFor(bytes));
     const { open, slotBytes } = size;
@@ -111,7 +110,7 @@ export class SlotArena {
     return page.number * ADDRESS_SPAN + at;
   }
 
-  /** Releases a slot. */
+  /** Returns the slot at an address to the allocator for reuse. */
   release(address: number): void {
     const page = this.#pageOf(address);
     const at = address % ADDRESS_SPAN;
@@ -129,8 +128,8 @@ export class SlotArena {
   }
 
   /**
-   * Returns a slot whose content the owner should move to a new slot of the same size, and then release, so that its page
-   * becomes empty; -1: none.
+   * Compaction: returns a slot whose content the caller should move to a new slot of the same size, and then release, so
+   * that its page becomes empty; -1: none.
    */
   stray(): number {
     for (;;) {
@@ -145,7 +144,7 @@ export class SlotArena {
     }
   }
 
-  /** Starts to empty the page with the fewest used slots, of a size with too many free ones. */
+  /** Starts compaction: in a size class with too many free slots, selects the page with the fewest used slots to be emptied. */
   #begin(): Page | undefined {
     for (const size of this.#sparse) {
       if (isSparse(size)) {
@@ -161,12 +160,12 @@ export class SlotArena {
     return undefined;
   }
 
-  /** The size of the slots that hold `bytes`. */
+  /** The size class, in bytes, of the slot that an item of `bytes` gets. */
   #slotBytesFor(bytes: number): number {
     if (bytes > this.#tuning.sharedSlotBytesMax)
       return Math.ceil(bytes / OWN_PAGE_GRAIN) * OWN_PAGE_GRAIN;
     if (bytes <= SLOT_BYTES_MIN) return SLOT_BYTES_MIN;
-    // There are four size classes between one power of two and the next.
+    // The slot allocator has four size classes between one power of two and the next.
     const step = Math.max(16, 2 ** (29 - Math.clz32(bytes - 1)));
     return Math.ceil(bytes / step) * step;
   }
@@ -218,7 +217,7 @@ export class SlotArena {
     this.#freeNumbers.push(page.number);
     size.pages -= 1;
     if (size.pages === 0) this.#sizes.delete(size.slotBytes);
-    // One page is kept: a key that is added and removed again and again must not allocate a page each time.
+    // Keep one freed page for reuse: a key that is added and removed again and again must not allocate a page each time.
     if (this.#spare === undefined && !this.#isOwn(size.slotBytes)) this.#spare = bytes;
     else this.#pageBytes -= bytes.length;
   }
@@ -227,6 +226,6 @@ export class SlotArena {
 const isFull = ({ free, fresh, size }: Page): boolean =>
   free === NO_SLOT && fresh === size.slotsPerPage * size.slotBytes;
 
-/** Whether a quarter of the slots of a size are free, and the slots of any one page fit into the others. */
+/** Whether a size class needs compaction: a quarter of its slots are free, and the used slots of any page fit into the other pages. */
 const isSparse = ({ pages, slotsPerPage, used }: SlotSize): boolean =>
   pages > 1 && pages * slotsPerPage - used >= slotsPerPage * (1 + pages / 4);

@@ -1,4 +1,4 @@
-// The common parts of HTTP/1.1 and HTTP/2 connections: the shared state of a load test, and the socket.
+// The common parts of the load generator's HTTP/1.1 and HTTP/2 connections: the shared state of a load test, and the socket.
 
 import type { Socket } from "bun";
 import type { Pacer } from "./pacer.ts";
@@ -9,7 +9,7 @@ import type { Work } from "./work.ts";
 export interface Run {
   readonly hostname: string;
   readonly port: number;
-  /** `ca`: trusted CA certificates, instead of those of the system. */
+  /** Whether to connect with TLS. `ca`: CA certificates to trust instead of those of the system. */
   readonly tls: boolean | { readonly ca: string };
   readonly work: Work;
   readonly tally: Tally;
@@ -18,16 +18,16 @@ export interface Run {
   isOpen: boolean;
 }
 
-/** The callbacks of a protocol for its socket. */
+/** The callbacks through which a socket reports its events to the protocol implementation that uses it. */
 export interface SocketUser {
   opened(socket: Socket<SocketUser>): void;
   received(bytes: Uint8Array): void;
   drained(): void;
-  /** The socket was closed by either side. */
+  /** Called when the client or the server has closed the socket. */
   closed(reason: string): void;
 }
 
-// All sockets share one object with callbacks. `socket.data` is the connection.
+// The socket callbacks, shared by all sockets. `socket.data` is the connection that handles the event.
 const HANDLERS = {
   open: (socket: Socket<SocketUser>): void => socket.data.opened(socket),
   data: (socket: Socket<SocketUser>, bytes: Uint8Array): void => socket.data.received(bytes),
@@ -42,7 +42,7 @@ const HANDLERS = {
   connectError: (): void => undefined,
 };
 
-/** Connects `user` to a server. Rejects when the server does not accept the connection. */
+/** Opens a socket to a server and reports its events to `user`. Rejects when the server does not accept the connection. */
 export async function connect(
   target: Pick<Run, "hostname" | "port" | "tls">,
   user: SocketUser,
@@ -51,7 +51,7 @@ export async function connect(
   await Bun.connect<SocketUser>({ hostname, port, tls, socket: HANDLERS, data: user });
 }
 
-/** Buffers data for a socket that may accept only a part of it. */
+/** A send buffer for a socket: it holds the remaining bytes when the kernel accepts only part of a write. */
 export class Outbox {
   #socket: Socket<SocketUser> | undefined;
   #left: Uint8Array | undefined;
@@ -62,16 +62,16 @@ export class Outbox {
     this.#left = undefined;
   }
 
-  /** True while the kernel has not accepted all data. */
+  /** True while the kernel has not yet accepted all data that was written to the socket. */
   get isBlocked(): boolean {
     return this.#left !== undefined;
   }
 
-  /** Writes `bytes` as far as the kernel accepts them. Must not be called while `isBlocked`. The bytes are not copied. */
+  /** Writes `bytes` to the socket as far as the kernel accepts them. Must not be called while `isBlocked`. The bytes are not copied. */
   write(bytes: Uint8Array): void {
     // In Bun 1.4, `socket.write` rejects an offset that comes without a length, so pass both.
     const taken = this.#socket?.write(bytes, 0, bytes.length) ?? bytes.length;
-    // A negative result means that the socket is closed. `closed` is then called and counts the request in flight as
+    // A negative result of `socket.write` means that the socket is closed. `closed` is then called and counts the request in flight as
     // failed.
     if (taken >= 0 && taken < bytes.length) this.#left = bytes.subarray(taken);
   }

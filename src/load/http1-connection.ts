@@ -10,7 +10,7 @@ import type { RequestShape } from "./work.ts";
 
 const RECONNECT_DELAY_MS = 20;
 
-/** Encodes a request that can be sent repeatedly. */
+/** Encodes an HTTP/1.1 request as bytes that can be sent repeatedly. */
 export function encodeHttp1(shape: RequestShape, authority: string): Uint8Array {
   const body = shape.body ?? new Uint8Array(0);
   const headers = Object.entries(shape.headers).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -19,7 +19,7 @@ export function encodeHttp1(shape: RequestShape, authority: string): Uint8Array 
   return Buffer.concat([Buffer.from(head, "latin1"), body]);
 }
 
-/** A connection as a request slot (lane) of the load generator. It reconnects automatically when the server closes it. */
+/** An HTTP/1.1 connection of the load generator, with one request in flight. It reconnects when the server closes it. */
 export class Http1Connection implements Lane, SocketUser {
   readonly #run: Run;
   readonly #authority: string;
@@ -41,7 +41,7 @@ export class Http1Connection implements Lane, SocketUser {
     this.#request = encodeHttp1(run.work.request, this.#authority);
   }
 
-  /** Connects for the first time; rejects when that fails. */
+  /** Connects to the server for the first time. Rejects if the connection fails. */
   async open(): Promise<void> {
     await connect(this.#run, this);
   }
@@ -55,7 +55,7 @@ export class Http1Connection implements Lane, SocketUser {
     this.#intended = intended;
     this.#sent = now;
     this.#run.tally.sent(this.#request.length, now);
-    if (this.#isOpen) this.#outbox.write(this.#request); // Otherwise `opened` sends the request.
+    if (this.#isOpen) this.#outbox.write(this.#request); // If the socket is not open yet, `opened` sends the request.
   }
 
   opened(socket: Socket<SocketUser>): void {
@@ -109,7 +109,7 @@ export class Http1Connection implements Lane, SocketUser {
   #finish(now: number): void {
     this.#state = "new";
     this.#count(now);
-    // If the server closes the connection, another request would be lost: `closed` reconnects first.
+    // The reply announced that the server closes the connection, so another request would be lost. Close now; `closed` reconnects.
     if (this.#reply.closes) this.#outbox.close();
     else this.#rest(now);
   }

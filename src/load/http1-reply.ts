@@ -14,12 +14,12 @@ const LINE_FEED = 10;
 const LOWER = 0x20;
 const EMPTY = new Uint8Array(0);
 
-/** Receives the chunks of a body, without the framing. The bytes are valid only during the call. */
+/** Receives the chunks of an HTTP reply's body, without the framing. The bytes are valid only during the call. */
 export type BodyReader = (bytes: Uint8Array, start: number, end: number) => void;
 
-/** Parses the replies of one connection, one after the other. */
+/** Parses the HTTP/1.1 replies of one connection, one after the other. */
 export class Http1Reply {
-  /** Status of the current or last reply. */
+  /** HTTP status code of the reply that is being parsed, or of the last reply. */
   status = 0;
   /** Whether the server closes the connection after this reply. */
   closes = false;
@@ -31,12 +31,12 @@ export class Http1Reply {
   #chunked = false;
   #length = -1;
 
-  /** @param body Receives the body; if omitted, the body is skipped. */
+  /** @param body Receives the body of each HTTP reply. If omitted, bodies are skipped. */
   constructor(body?: BodyReader) {
     this.#body = body;
   }
 
-  /** Parses received bytes. @returns true when a reply is complete; the next call starts the next reply. */
+  /** Parses received bytes. @returns true when an HTTP reply is complete; the next call starts the next reply. */
   feed(chunk: Uint8Array): boolean {
     let bytes = chunk;
     let at = 0;
@@ -50,7 +50,7 @@ export class Http1Reply {
           }
           const end = this.#readHead(bytes, at);
           if (end < 0) {
-            this.#partial = bytes.slice(at); // A split head is rare: parse it again when more bytes arrive.
+            this.#partial = bytes.slice(at); // Reply headers rarely span two reads, so keep the bytes and parse them again when more arrive.
             return false;
           }
           at = end;
@@ -93,7 +93,7 @@ export class Http1Reply {
     return false;
   }
 
-  /** Must be called when the connection was closed. @returns true when that completed the reply. */
+  /** Must be called when the connection closes. @returns true if the close completed a reply whose body ends with the connection. */
   ended(): boolean {
     return this.#state === UNTIL_CLOSE && this.#done();
   }
@@ -107,10 +107,10 @@ export class Http1Reply {
     const lower = byte | LOWER;
     if (byte >= 48 && byte <= 57) this.#left = this.#left * 16 + byte - 48;
     else if (lower >= 97 && lower <= 102) this.#left = this.#left * 16 + lower - 87;
-    else this.#line = -1; // The number ends at a chunk extension or a carriage return.
+    else this.#line = -1; // The size of an HTTP chunk ends at a chunk extension or a carriage return.
   }
 
-  /** @returns the start of the body, or -1 when the head is not complete. */
+  /** Parses the status line and headers of a reply. @returns the start of the body, or -1 if the headers are incomplete. */
   #readHead(bytes: Uint8Array, from: number): number {
     this.#length = -1;
     this.#chunked = false;
@@ -126,9 +126,7 @@ export class Http1Reply {
     return -1;
   }
 
-  /**
-   * Recognizes three headers by their first letter, their length and one other letter. No other registered header matches.
-   */
+  /** Recognizes three HTTP headers by their first letter, their length and one other letter. No other registered header matches. */
   #readHeader(bytes: Uint8Array, line: number): void {
     const first = (bytes[line] as number) | LOWER;
     if (first === 99 && bytes[line + 14] === 58 && ((bytes[line + 8] as number) | LOWER) === 108) {
@@ -145,9 +143,9 @@ export class Http1Reply {
     }
   }
 
-  /** @returns true when the reply has no body. */
+  /** Prepares to read a reply's body after its headers. @returns true when the reply has no body. */
   #afterHead(): boolean {
-    if (this.status < 200) return false; // An interim reply: the real head follows.
+    if (this.status < 200) return false; // A 1xx status is an interim reply: the status line and headers of the final reply follow.
     if (this.status === 204 || this.status === 304) return this.#done();
     this.#left = 0;
     this.#line = 0;
@@ -161,7 +159,7 @@ export class Http1Reply {
   }
 }
 
-/** Parses decimal digits at `at`, after spaces. */
+/** Parses the decimal number at position `at` of `bytes`, skipping leading spaces. */
 function number(bytes: Uint8Array, at: number): number {
   let position = at;
   while (bytes[position] === 32) position += 1;

@@ -21,7 +21,7 @@ import { Http2Stream, type PreparedRequest, prepareHttp2, setStream } from "./ht
 const RECONNECT_DELAY_MS = 20;
 const FRAME_PAYLOAD_DEFAULT = 16_384;
 const STREAM_ID_MAX = 2 ** 31 - 1;
-// The receive window is 2 GiB. Window updates of 256 MiB cost nothing and never make the server wait.
+// The HTTP/2 receive window is 2 GiB. Window updates of 256 MiB cost nothing and never make the server wait.
 const WINDOW_RETURN_BYTES = 2 ** 28;
 const NOTHING = new Uint8Array(0);
 
@@ -31,9 +31,9 @@ export class Http2Connection implements SocketUser {
   readonly #authority: string;
   readonly #outgoing = new Http2Outgoing();
   readonly #streams: Http2Stream[];
-  /** Streams in flight by id. */
+  /** The HTTP/2 streams with a request in flight, by stream id. */
   readonly #active = new Map<number, Http2Stream>();
-  /** Streams whose body waits for flow control. */
+  /** HTTP/2 streams whose request body is blocked by flow control. */
   #blocked: Http2Stream[] = [];
   #rest: Uint8Array = NOTHING;
   #nextId = 1;
@@ -53,10 +53,7 @@ export class Http2Connection implements SocketUser {
     );
   }
 
-  /**
-   * Connects for the first time; rejects when that fails. Requests are sent only after the settings of the server have
-   * arrived.
-   */
+  /** Connects to the server for the first time, and rejects if that fails. Requests wait for the server's HTTP/2 SETTINGS frame. */
   async open(): Promise<void> {
     await connect(this.#run, this);
   }
@@ -142,7 +139,7 @@ export class Http2Connection implements SocketUser {
       case FRAME.windowUpdate:
         this.#readWindowUpdate(id, integer(bytes, start) & STREAM_ID_MAX);
         return;
-      default: // Ignore other frames. After GOAWAY the server closes the connection, and `closed` reconnects.
+      default: // Ignore all other HTTP/2 frame types. After GOAWAY the server closes the connection, and `closed` reconnects.
         return;
     }
     if ((flags & FLAG.endStream) !== 0) this.#finish(id, now);
@@ -153,7 +150,7 @@ export class Http2Connection implements SocketUser {
     if (stream === undefined) return;
     const skipped = ((flags & FLAG.padded) === 0 ? 0 : 1) + ((flags & FLAG.priority) === 0 ? 0 : 5);
     const status = decodeStatus(bytes, start + skipped);
-    if (status >= 200) stream.status = status; // Trailers have no status, and interim replies are ignored.
+    if (status >= 200) stream.status = status; // Keep only a final HTTP status: trailers have none, and interim (1xx) replies are ignored.
   }
 
   #readData(
@@ -224,13 +221,13 @@ export class Http2Connection implements SocketUser {
   }
 
   #start(stream: Http2Stream): void {
-    if (!this.#isReady) return; // `#begin` starts the stream later.
+    if (!this.#isReady) return; // The HTTP/2 connection is not ready yet: `#begin` starts the stream later.
     const { request } = stream;
     const length = request.body.length;
     stream.id = this.#nextId;
     stream.window = this.#streamWindow;
     this.#nextId += 2;
-    if (this.#nextId > STREAM_ID_MAX) this.#outgoing.close(); // All stream ids are used: `closed` reconnects.
+    if (this.#nextId > STREAM_ID_MAX) this.#outgoing.close(); // The connection has used up its HTTP/2 stream ids: close it, and `closed` reconnects.
     this.#active.set(stream.id, stream);
     this.#run.tally.sent(request.whole.length, stream.sent);
     if (
@@ -252,7 +249,7 @@ export class Http2Connection implements SocketUser {
     this.#sendBodies();
   }
 
-  /** Sends as much of the waiting bodies as flow control allows, in the order of the requests. */
+  /** Sends as much of the blocked request bodies as HTTP/2 flow control allows, in the order of the requests. */
   #sendBodies(): void {
     this.#blocked = this.#blocked.filter((stream) => {
       const { body } = stream.request;
@@ -322,7 +319,7 @@ export class Http2Connection implements SocketUser {
   }
 }
 
-/** A big-endian 32-bit number. */
+/** Reads the big-endian 32-bit integer at position `at`. */
 function integer(bytes: Uint8Array, at: number): number {
   return (
     ((bytes[at] as number) << 24) |

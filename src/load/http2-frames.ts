@@ -3,7 +3,7 @@
 
 import type { RequestShape } from "./work.ts";
 
-/** Frame types, RFC 9113 section 6. */
+/** HTTP/2 frame types, RFC 9113 section 6. */
 export const FRAME = {
   data: 0,
   headers: 1,
@@ -14,7 +14,7 @@ export const FRAME = {
   windowUpdate: 8,
 } as const;
 
-/** Frame flags. */
+/** Flag bits of HTTP/2 frames. */
 export const FLAG = {
   endStream: 1,
   acknowledged: 1,
@@ -23,16 +23,16 @@ export const FLAG = {
   priority: 32,
 } as const;
 
-/** Bytes of a frame's header: length (3), type, flags, stream (4). */
+/** Size of an HTTP/2 frame header in bytes: length (3), type, flags, stream id (4). */
 export const FRAME_HEADER_BYTES = 9;
 
-/** The largest flow-control window. */
+/** The largest HTTP/2 flow-control window, in bytes. */
 export const WINDOW_MAX = 2 ** 31 - 1;
 
-/** The window size before the first SETTINGS frame. */
+/** The HTTP/2 flow-control window before the first SETTINGS frame, in bytes. */
 export const WINDOW_DEFAULT = 65_535;
 
-/** The settings that the client reads or sends. */
+/** Identifiers of the HTTP/2 settings that the load generator reads or sends. */
 export const SETTING = {
   tableSize: 1,
   enablePush: 2,
@@ -41,7 +41,7 @@ export const SETTING = {
   frameSizeMax: 5,
 } as const;
 
-/** Encodes one frame. */
+/** Encodes one HTTP/2 frame. */
 export function frame(
   type: number,
   flags: number,
@@ -57,7 +57,7 @@ export function frame(
   return bytes;
 }
 
-/** The first bytes of a client: preface, settings, and the largest possible connection window. */
+/** The first bytes that an HTTP/2 client sends: preface, settings, and the largest possible connection window. */
 export function opening(): Uint8Array {
   const settings = Buffer.alloc(18);
   const pairs = [
@@ -76,14 +76,14 @@ export function opening(): Uint8Array {
   ]);
 }
 
-/** Allows the server to send `increment` more bytes on `stream`, or on the connection for stream 0. */
+/** Encodes an HTTP/2 WINDOW_UPDATE: the server may send `increment` more bytes on `stream`, or on the connection for stream 0. */
 export function windowUpdate(stream: number, increment: number): Uint8Array {
   const payload = Buffer.alloc(4);
   payload.writeUInt32BE(increment);
   return frame(FRAME.windowUpdate, 0, stream, payload);
 }
 
-// Indexes of header names in the static table: RFC 7541 appendix A.
+// Indexes of header names in HPACK's static table: RFC 7541 appendix A.
 const STATIC_NAMES: Readonly<Record<string, number>> = {
   ":authority": 1,
   ":path": 4,
@@ -95,7 +95,7 @@ const METHOD_INDEXED = { GET: 0x82, POST: 0x83 } as const;
 const SCHEME_HTTP_INDEXED = 0x86;
 
 /**
- * The header block of a request: literals without indexing and without Huffman coding, so that all streams can use the same
+ * Encodes the HPACK header block of a request: literals without indexing and without Huffman coding, so that all streams can use the same
  * bytes.
  */
 export function encodeHeaderBlock(shape: RequestShape, authority: string): Uint8Array {
@@ -121,7 +121,7 @@ function pushString(bytes: number[], text: string): void {
   for (const byte of encoded) bytes.push(byte);
 }
 
-/** An integer by RFC 7541 section 5.1. The bits above the prefix are zero. */
+/** Appends an integer in HPACK encoding (RFC 7541 section 5.1) to `bytes`. The bits above the prefix are zero. */
 function pushInteger(bytes: number[], value: number, prefixBits: number): void {
   const full = 2 ** prefixBits - 1;
   if (value < full) {
@@ -136,13 +136,13 @@ function pushInteger(bytes: number[], value: number, prefixBits: number): void {
 
 const INDEXED_STATUSES = [200, 204, 206, 304, 400, 404, 500] as const;
 
-/** Decodes `:status`, which is always the first field in the header block of a reply; 0 when it is missing. */
+/** Decodes `:status`, which is always the first field in the header block of an HTTP/2 reply. Returns 0 if it is missing. */
 export function decodeStatus(bytes: Uint8Array, start: number): number {
   let at = start;
-  while (((bytes[at] as number) & 0xe0) === 0x20) at += 1; // A table size update; ours is 0, one byte.
+  while (((bytes[at] as number) & 0xe0) === 0x20) at += 1; // Skip HPACK table size updates: our size 0 takes one byte.
   const first = bytes[at] as number;
   if (first >= 0x88 && first <= 0x8e) return INDEXED_STATUSES[first - 0x88] ?? 0;
-  // A literal of any of the three kinds. Entries 8 to 14 of the static table have the name `:status`.
+  // The header field is one of HPACK's three kinds of literal. Entries 8 to 14 of the static table have the name `:status`.
   const name = first & (first >= 0x40 ? 0x3f : 0x0f);
   if (first >= 0x80 || name < 8 || name > 14) return 0;
   const length = bytes[at + 1] as number;

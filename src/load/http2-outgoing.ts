@@ -1,12 +1,12 @@
-// Combines the frames of one turn of the event loop into one write. So one system call can send many requests, which is the
-// main advantage of HTTP/2 here.
+// Combines the HTTP/2 frames of one event loop pass into one write. So one system call can send many requests, which is the
+// main advantage of HTTP/2 for the load generator.
 
 import type { Socket } from "bun";
 import { Outbox, type SocketUser } from "./connection.ts";
 
 const BUFFER_BYTES = 65_536;
 
-/** The outgoing frames of one connection. */
+/** Buffers the outgoing frames of one HTTP/2 connection. */
 export class Http2Outgoing {
   readonly #outbox = new Outbox();
   #buffer = new Uint8Array(BUFFER_BYTES);
@@ -14,14 +14,14 @@ export class Http2Outgoing {
   #isFlushDue = false;
   #isAttached = false;
 
-  /** Sends further frames to a new socket; `undefined` stops sending. */
+  /** Sends further HTTP/2 frames to a new socket. `undefined` stops sending. */
   attach(socket: Socket<SocketUser> | undefined): void {
     this.#outbox.attach(socket);
     this.#isAttached = socket !== undefined;
     this.#length = 0;
   }
 
-  /** Adds bytes to the next write. @returns the buffer, and the position of the added bytes in it. */
+  /** Adds bytes to the next socket write. @returns the send buffer, and the position of the added bytes in it. */
   add(bytes: Uint8Array): { readonly buffer: Uint8Array; readonly start: number } {
     if (this.#length + bytes.length > this.#buffer.length) this.#grow(bytes.length);
     const start = this.#length;
@@ -31,13 +31,13 @@ export class Http2Outgoing {
     return { buffer: this.#buffer, start };
   }
 
-  /** Writes the added bytes, unless the kernel has not accepted earlier ones yet. */
+  /** Writes the buffered HTTP/2 frames to the socket, unless the kernel has not yet accepted an earlier write. */
   flush(): void {
     if (this.#length === 0 || this.#outbox.isBlocked || !this.#isAttached) return;
     const length = this.#length;
     this.#length = 0;
     this.#outbox.write(this.#buffer.subarray(0, length));
-    // After a partial write, this buffer still holds the remaining bytes, so continue with another one.
+    // After a partial socket write, the send buffer still holds the unsent bytes, so collect new frames in a new buffer.
     if (this.#outbox.isBlocked) this.#buffer = new Uint8Array(BUFFER_BYTES);
   }
 
@@ -52,7 +52,7 @@ export class Http2Outgoing {
     this.#isAttached = false;
   }
 
-  /** The microtask runs after the current callback or timer, so everything that it adds is written together. */
+  /** Schedules the socket write as a microtask, so that all frames that the current callback or timer adds are written together. */
   #flushLater(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;

@@ -1,19 +1,19 @@
-// One slot for requests on an HTTP/2 connection. It uses one stream after the other.
+// A slot for one request at a time on an HTTP/2 connection. Each of its requests uses a new stream.
 
 import { encodeHeaderBlock, FLAG, FRAME, frame } from "./http2-frames.ts";
 import type { Lane } from "./pacer.ts";
 import { ReplyBody } from "./reply-body.ts";
 import type { RequestShape, Work } from "./work.ts";
 
-/** A request as frames with stream id 0, which are copied and get their stream id when they are sent. */
+/** A request encoded as HTTP/2 frames with stream id 0. Each send copies the frames and fills in the real stream id. */
 export interface PreparedRequest {
   readonly headers: Uint8Array;
   readonly body: Uint8Array;
-  /** Both frames together, with the whole body in one DATA frame. Used when flow control allows it. */
+  /** The HEADERS frame followed by one DATA frame with the whole body. Used when HTTP/2 flow control allows it. */
   readonly whole: Uint8Array;
 }
 
-/** Encodes a request once for any number of streams. */
+/** Encodes a request as HTTP/2 frames once, for reuse on any number of streams. */
 export function prepareHttp2(shape: RequestShape, authority: string): PreparedRequest {
   const body = shape.body ?? new Uint8Array(0);
   const flags = FLAG.endHeaders | (shape.body === undefined ? FLAG.endStream : 0);
@@ -25,7 +25,7 @@ export function prepareHttp2(shape: RequestShape, authority: string): PreparedRe
   return { headers, body, whole };
 }
 
-/** Writes the stream id into the frame that starts at `at`. */
+/** Writes the stream id into the HTTP/2 frame that starts at `at`. */
 export function setStream(bytes: Uint8Array, at: number, stream: number): void {
   bytes[at + 5] = stream >>> 24;
   bytes[at + 6] = stream >>> 16;
@@ -33,7 +33,7 @@ export function setStream(bytes: Uint8Array, at: number, stream: number): void {
   bytes[at + 8] = stream;
 }
 
-/** The state of one request. The connection reads and writes its fields. */
+/** The state of one HTTP/2 request. `Http2Connection` reads and writes its fields. */
 export class Http2Stream implements Lane {
   /** "waiting": idle until the next request is due; "busy": a request is in flight; "new": neither. */
   state: "new" | "waiting" | "busy" = "new";
@@ -41,17 +41,17 @@ export class Http2Stream implements Lane {
   status = 0;
   intended = 0;
   sent = 0;
-  /** Bytes of the body that were sent. */
+  /** Number of bytes of the request body that were sent so far. */
   bodySent = 0;
-  /** Bytes that flow control still allows on this stream. */
+  /** Bytes that HTTP/2 flow control still allows this stream to send. */
   window = 0;
-  /** Bytes received since the last window update. */
+  /** Bytes received on this HTTP/2 stream since its last window update. */
   consumed = 0;
   request: PreparedRequest;
   readonly body: ReplyBody | undefined;
   readonly #start: (stream: Http2Stream) => void;
 
-  /** @param start Called by `send` after the fields are set. */
+  /** @param start Sends the stream's request on the HTTP/2 connection. `send` calls it after setting the stream's fields. */
   constructor(work: Work, request: PreparedRequest, start: (stream: Http2Stream) => void) {
     this.request = request;
     this.body = ReplyBody.of(work);

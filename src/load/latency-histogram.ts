@@ -62,7 +62,7 @@ export class LatencyHistogram {
     return 0;
   }
 
-  /** Adds all counts of `other`. */
+  /** Adds all bucket counts of the histogram `other` to this histogram. */
   merge(other: LatencyHistogram): void {
     for (let bucket = 0; bucket < BUCKETS; bucket++) {
       this.#counts[bucket] = (this.#counts[bucket] as number) + (other.#counts[bucket] as number);
@@ -72,7 +72,7 @@ export class LatencyHistogram {
     this.#max = Math.max(this.#max, other.#max);
   }
 
-  /** The statistics in milliseconds. */
+  /** Returns the statistics of the recorded latencies, in milliseconds. */
   summary(): LatencySummary {
     const at = (quantile: number): number => this.quantile(quantile) / 1000;
     return {
@@ -89,7 +89,7 @@ export class LatencyHistogram {
   }
 }
 
-/** Values below 256 have one bucket each; above that, each power of two has 128 buckets. */
+/** Maps a latency to its histogram bucket. Values below 256 have one bucket each; above that, each power of two has 128 buckets. */
 function bucketOf(value: number): number {
   const shift = Math.max(0, 31 - STEP_BITS - Math.clz32(value));
   return shift * STEPS + (value >>> shift);

@@ -9,13 +9,13 @@ const ALL_BUSY_WAIT_MS = 10;
 
 /** A slot for one request at a time: a connection, or a stream of one. */
 export interface Lane {
-  /** Sends one request. @param intended When it was due, in milliseconds of `performance.now()`; not after `now`. */
+  /** Sends one request. @param intended When the request was scheduled, in milliseconds of `performance.now()`; not after `now`. */
   send(intended: number, now: number): void;
 }
 
 /** Decides when each idle lane (a connection or an HTTP/2 stream) sends its next request. */
 export interface Pacer {
-  /** Starts to send requests that are due before `until`. Requests that are late are still sent afterwards. */
+  /** Starts sending the requests that are scheduled before `until`. Those that are delayed are still sent after `until`. */
   start(now: number, until: number): void;
   /** Takes an idle connection or stream, to schedule its next request. Called after connecting and after each reply. */
   idle(lane: Lane, now: number): void;
@@ -42,7 +42,7 @@ export class SaturationPacer implements Pacer {
  * both cases.
  */
 export class RatePacer implements Pacer {
-  // A FIFO queue, so that all connections are used even at low rates.
+  // The idle connections or streams, as a FIFO queue, so that all of them are used even at low request rates.
   #waiting: Lane[] = [];
   #taken = 0;
   readonly #intervalMs: number;
@@ -63,7 +63,7 @@ export class RatePacer implements Pacer {
 
   idle(lane: Lane, now: number): void {
     this.#waiting.push(lane);
-    this.tick(now); // Checking at each reply, too, is more precise than the timer alone at high rates.
+    this.tick(now); // Also send due requests after each reply: at high rates, that is more precise than the timer alone.
   }
 
   /** Sends all requests that are due. @returns milliseconds until the next one is due; infinite after the last one. */
@@ -73,7 +73,7 @@ export class RatePacer implements Pacer {
       if (due >= this.#until) return Number.POSITIVE_INFINITY;
       if (due > now) return due - now;
       const lane = this.#waiting[this.#taken];
-      if (lane === undefined) return ALL_BUSY_WAIT_MS; // The next idle lane sends the due request.
+      if (lane === undefined) return ALL_BUSY_WAIT_MS; // The next connection or stream that becomes idle sends the due request.
       this.#taken += 1;
       if (this.#taken === TAKEN_MAX) {
         this.#waiting = this.#waiting.slice(TAKEN_MAX);

@@ -22,14 +22,14 @@ export function readProcessCpu(pid: number): CpuTime | undefined {
   try {
     line = readFileSync(`/proc/${pid}/stat`, "latin1");
   } catch {
-    return undefined; // The process has ended, or this is not Linux.
+    return undefined; // `/proc/<pid>/stat` cannot be read: the process has ended, or this is not Linux.
   }
   return parseProcessStat(line);
 }
 
-/** Parses the two times in a line of `/proc/<pid>/stat` (proc(5), fields 14 and 15). */
+/** Parses the user and system CPU times in a line of `/proc/<pid>/stat` (proc(5), fields 14 and 15). */
 export function parseProcessStat(line: string): CpuTime | undefined {
-  // The second field is the name of the program in parentheses, which can itself contain spaces and parentheses.
+  // The second field of `/proc/<pid>/stat` is the program's name in parentheses, which can itself contain spaces and parentheses.
   const fields = line.slice(line.lastIndexOf(")") + 2).split(" ");
   const user = Number(fields[11]);
   const system = Number(fields[12]);

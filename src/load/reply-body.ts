@@ -43,7 +43,7 @@ export class ReplyBody {
     this.#endingLength = kept + length;
   }
 
-  /** Returns the number of newlines since the last call. */
+  /** Returns the number of newlines received in reply bodies since the last call. */
   takeLines(): number {
     const lines = this.#lines;
     this.#lines = 0;
@@ -57,7 +57,7 @@ export class ReplyBody {
     return this.#work.readReply?.(text, times);
   }
 
-  /** Discards the body before the next reply. */
+  /** Discards the collected parts of a reply's body before the next reply arrives. */
   clear(): void {
     this.#endingLength = 0;
   }

@@ -15,23 +15,23 @@ const WATCH_MS = 250;
 
 /** The options of a load test: the server, the workload, the connections and the duration. */
 export interface LoadOptions {
-  /** `http://host:port`, or `https:` for HTTP/1.1. */
+  /** URL of the server under load: `http://host:port`, or `https:` (only with HTTP/1.1). */
   readonly url: string;
   /** Trusted CA certificates in PEM, instead of those of the system. */
   readonly ca?: string;
   readonly work: Work;
   readonly connections: number;
   readonly durationMs: number;
-  /** Warm-up time that is not measured. */
+  /** Duration of the load test's warm-up, which is not measured. */
   readonly warmupMs: number;
   readonly protocol: "http1" | "http2";
   /** Requests in flight per HTTP/2 connection. */
   readonly streams?: number;
   /** Requests per second at a fixed rate; undefined: each connection sends its next request after the reply. */
   readonly ratePerSecond?: number;
-  /** Fixed rate: uses a whole core to send requests accurate to a few microseconds. Only useful with spare cores. */
+  /** At a fixed request rate: busy-wait on a whole core to send requests accurate to a few microseconds. Needs spare cores. */
   readonly isSpinning?: boolean;
-  /** Processes on this machine whose total CPU time is measured. */
+  /** Ids of the server's processes on this machine. The load test measures their total CPU time. */
   readonly serverPids?: readonly number[];
   /** Called every `WATCH_MS` with the progress of the load test. */
   readonly watch?: (seen: LoadProgress) => void;
@@ -39,7 +39,7 @@ export interface LoadOptions {
 
 /** The progress of a load test since the end of its warm-up. */
 export interface LoadProgress {
-  /** The elapsed fraction of the measurement; 0 during the warm-up. */
+  /** The elapsed fraction of the load test's measurement period; 0 during the warm-up. */
   readonly share: number;
   readonly replies: number;
   readonly records: number;
@@ -47,13 +47,13 @@ export interface LoadProgress {
   readonly latency: LatencySummary;
 }
 
-/** CPU time of one process during the measurement. */
+/** CPU time of one process during the measurement period of a load test. */
 export interface CpuFigures {
   /** CPU time per reply in microseconds. */
   readonly userMicroseconds: number;
   readonly systemMicroseconds: number;
   readonly microseconds: number;
-  /** Average number of busy cores. */
+  /** Average number of cores that the measured process kept busy. */
   readonly cores: number;
 }
 
@@ -67,24 +67,22 @@ export interface LoadResult {
   readonly recordsPerSecond: number;
   readonly bytesSent: number;
   readonly bytesReceived: number;
-  /** Seconds between the first and the last received byte. */
+  /** Seconds between the first and the last byte that the load generator received while it measured. */
   readonly activeSeconds: number;
   readonly statuses: Readonly<Record<string, number>>;
   readonly errors: number;
   readonly firstError?: string;
-  /**
-   * Fixed rate: requests that were due and had no reply two seconds after the end. They are not included in the latencies.
-   */
+  /** At a fixed rate: requests that were due but had no reply two seconds after the load test ended. The latencies omit them. */
   readonly unanswered: number;
   /** Latency from the scheduled send time: corrected for coordinated omission. */
   readonly latency: LatencySummary;
-  /** Latency from the actual send time. Only measured at a fixed rate. */
+  /** Request latency from the actual send time. Only measured in a load test with a fixed request rate. */
   readonly service?: LatencySummary;
   readonly client: CpuFigures;
   readonly server?: CpuFigures;
 }
 
-/** Runs the load and returns the results. Rejects when the server cannot be reached at the start. */
+/** Runs a load test and returns its results. Rejects when the server cannot be reached at the start. */
 export async function runLoad(options: LoadOptions): Promise<LoadResult> {
   const { protocol, ratePerSecond, serverPids } = options;
   const url = new URL(options.url);
@@ -129,7 +127,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
   }
 }
 
-/** Waits until the end of the measurement, and reports progress. */
+/** Waits until the load test's measurement period ends, and reports progress meanwhile. */
 async function watched(
   { watch }: LoadOptions,
   tally: Tally,
@@ -156,7 +154,7 @@ function measure(serverPids: readonly number[] | undefined): Moment {
 
 /**
  * Sends requests when they are due: at timer ticks of 1 ms and after each reply or, when spinning, at once. A late send
- * counts as latency, so a timer tick can add up to 1 ms and never hides latency. Sleeping for a tenth of that was tried: it
+ * counts as latency, so a timer tick can add up to 1 ms and never hides latency. Sleeping for 0.1 ms was tried: it
  * delayed the handling of replies, with a p50 of 0.24 ms, compared to 0.14 ms with timers and 0.05 ms when spinning.
  */
 function keepTicking(pacer: RatePacer, run: Run, isSpinning: boolean): void {

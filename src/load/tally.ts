@@ -1,8 +1,8 @@
-// Counts the replies during the measurement.
+// Counts the replies, bytes and errors during the measurement period of a load test.
 
 import { LatencyHistogram } from "./latency-histogram.ts";
 
-/** The counters of one run, shared by all connections. Times are milliseconds of `performance.now()`. */
+/** The counters of one load test, shared by all connections. Times are milliseconds of `performance.now()`. */
 export class Tally {
   /** Latency from when a request was due, as seen by a client that sends on schedule. */
   readonly latency = new LatencyHistogram();
@@ -15,14 +15,14 @@ export class Tally {
   #dueUntil = Number.POSITIVE_INFINITY;
   #first = Number.POSITIVE_INFINITY;
   #last = 0;
-  /** Number of replies in the whole run, including the warm-up. */
+  /** Number of replies in the whole load test, including the warm-up. */
   answered = 0;
   replies = 0;
   records = 0;
   bytesSent = 0;
   bytesReceived = 0;
   errors = 0;
-  /** The reason of the first error; later ones are usually the same. */
+  /** The reason of the load test's first error. Later errors usually have the same reason. */
   firstError: string | undefined;
 
   /** @param isScheduled Whether requests are due at fixed times that do not depend on replies. */
@@ -37,21 +37,19 @@ export class Tally {
   }
 
   /**
-   * Ends the measurement at `now`. Only latencies of a schedule are still recorded: a request that was due during the
+   * Ends the measurement at `now`. At a fixed request rate, latencies are still recorded afterwards: a request that was due during the
    * measurement may be answered later, and such slow requests must not be omitted.
    */
   close(now: number): void {
     this.#until = now;
   }
 
-  /**
-   * Seconds between the first and the last counted byte. A tail may reach the end of the topic before the measurement ends.
-   */
+  /** Seconds between the first and the last counted byte. A client that tails a topic may reach its end before the measurement ends. */
   get activeSeconds(): number {
     return this.#last > this.#first ? (this.#last - this.#first) / 1000 : 0;
   }
 
-  /** Counts one complete reply. */
+  /** Counts one complete HTTP reply in the load test's statistics. */
   reply(status: number, intended: number, sent: number, now: number, records: number): void {
     this.answered += 1;
     if (now < this.#from) return;
@@ -69,7 +67,7 @@ export class Tally {
     }
   }
 
-  /** Counts received bytes. */
+  /** Counts bytes that the load generator has received from the server. */
   received(bytes: number, now: number): void {
     if (now < this.#from || now >= this.#until) return;
     this.bytesReceived += bytes;
@@ -77,7 +75,7 @@ export class Tally {
     this.#last = now;
   }
 
-  /** Counts sent bytes. */
+  /** Counts bytes that the load generator has sent to the server. */
   sent(bytes: number, now: number): void {
     if (now >= this.#from && now < this.#until) this.bytesSent += bytes;
   }
@@ -87,13 +85,13 @@ export class Tally {
     if (now >= this.#from && now < this.#until) this.records += records;
   }
 
-  /** Counts a request without a reply, even during the warm-up. */
+  /** Counts a request that got no reply as an error, even during the load test's warm-up. */
   failed(reason: string): void {
     this.errors += 1;
     this.firstError ??= reason;
   }
 
-  /** Number of replies by status. */
+  /** Number of replies by HTTP status code. */
   statuses(): Record<string, number> {
     const found: Record<string, number> = {};
     this.#statuses.forEach((count, status) => {

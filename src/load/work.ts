@@ -1,4 +1,4 @@
-// The workloads: the request of each, and how its replies are counted.
+// The load generator's workloads: the request that each workload sends, and how its replies are counted.
 
 /** A request, independent of the HTTP version. Header names are in lower case. */
 export interface RequestShape {
@@ -9,15 +9,15 @@ export interface RequestShape {
   readonly body?: Uint8Array;
 }
 
-/** A request to repeat, and how to count its replies. */
+/** A workload of the load generator: a request to repeat, and how to count its replies. */
 export interface Work {
   readonly name: string;
   readonly request: RequestShape;
   /** Records per 2xx reply, unless `readReply` or `countLines` determines their number. */
   readonly recordsPerReply: number;
-  /** Receives the last bytes of each 2xx reply, as Latin-1. Returns the number of records and the next request. */
+  /** Receives the last bytes of each 2xx reply, as Latin-1. Returns the reply's number of records and the next request to send. */
   readonly readReply?: (ending: string, times: ReplyTimes) => ReplyReading;
-  /** The reply is an endless stream of lines, with one record per line. */
+  /** Whether the reply is an endless stream with one record per line, so that counting lines counts records. */
   readonly countLines?: boolean;
 }
 
@@ -31,18 +31,18 @@ export interface ReplyTimes {
 /** The number of records in a reply and the request to send next, as `readReply` returns them. */
 export interface ReplyReading {
   readonly records: number;
-  /** The next request. Undefined: repeat the same request. */
+  /** The request that the load generator sends next. Undefined: repeat the same request. */
   readonly next?: RequestShape;
 }
 
-/** Topic, partition and token of a workload. */
+/** The topic, partition and bearer token that a workload of the load generator uses. */
 export interface WorkTarget {
   readonly topic: string;
   readonly partition: number;
   readonly token: string;
 }
 
-/** One record of `valueBytes` bytes per request. */
+/** A workload that produces one record of `valueBytes` bytes per request. */
 export function produceWork(target: WorkTarget, valueBytes: number): Work {
   return {
     name: "produce",
@@ -56,7 +56,7 @@ export function produceWork(target: WorkTarget, valueBytes: number): Work {
   };
 }
 
-/** `records` lines of `valueBytes` bytes per request, as NDJSON. */
+/** A workload that produces a batch of `records` NDJSON lines of `valueBytes` bytes per request. */
 export function batchWork(target: WorkTarget, valueBytes: number, records: number): Work {
   return {
     name: "batch",
@@ -71,8 +71,8 @@ export function batchWork(target: WorkTarget, valueBytes: number, records: numbe
 }
 
 /**
- * Reads the partition from its first record, with `limit` records per request. Each connection continues after its last
- * reply, and starts again at the end. So a run can take longer than reading the partition once.
+ * A workload that consumes a partition from its first record, with `limit` records per request. Each connection continues after
+ * its last reply and starts over at the partition's end. So a load test can take longer than reading the partition once.
  */
 export function consumeWork(target: WorkTarget, limit: number): Work {
   const from = (offset: number): RequestShape => ({
@@ -91,7 +91,7 @@ export function consumeWork(target: WorkTarget, limit: number): Work {
   };
 }
 
-/** Tails the partition from `offset` on as a stream of lines: only the values, or records as JSON. */
+/** A workload that tails a partition from `offset` on as a stream of lines: only the values, or whole records as JSON. */
 export function tailWork(target: WorkTarget, encoding: "raw" | "text", offset = 0): Work {
   return {
     name: encoding === "raw" ? "tail" : "tail-json",
@@ -109,7 +109,7 @@ const authorization = (target: WorkTarget): Record<string, string> => ({
   authorization: `Bearer ${target.token}`,
 });
 
-/** A JSON object of exactly `bytes` bytes, similar to a typical event. Very small values are plain text. */
+/** Creates a record value: a JSON object of exactly `bytes` bytes, like a typical event. Very small values are plain text. */
 function value(bytes: number): string {
   const frame = '{"item":""}';
   return bytes < frame.length
@@ -117,9 +117,7 @@ function value(bytes: number): string {
     : `{"item":"${"x".repeat(bytes - frame.length)}"}`;
 }
 
-/**
- * The number after the last `name` in `text`. The last one counts, because the records before it can contain the same text.
- */
+/** Parses the number after the last occurrence of `name` in the reply `text`. Earlier occurrences may be inside record values. */
 function numberAfter(text: string, name: string): number {
   const at = text.lastIndexOf(name);
   return at < 0 ? 0 : Number.parseInt(text.slice(at + name.length), 10) || 0;

@@ -5,7 +5,7 @@
 import { DiskFailure } from "../lib/fatal.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
 
-/** Why a file operation failed; the same for every disk. `damaged`: written data cannot be read, or has changed. */
+/** Why a file operation failed; the same for every disk backend. `damaged`: written data cannot be read, or has changed. */
 export type FileErrorKind =
   "not_found" | "exists" | "no_space" | "read_only" | "denied" | "io" | "damaged";
 
@@ -33,12 +33,12 @@ export const isUnreadable = (error: unknown): error is FileError =>
  * serving thread. A crash can happen between any two calls.
  */
 export interface Files {
-  /** Names in the data directory, in no particular order. */
+  /** Names of the files in the data directory, in no particular order. */
   list(): string[];
-  /** Size in bytes; undefined if the file does not exist. */
+  /** Size of a file in bytes; undefined if the file does not exist. */
   size(name: string): number | undefined;
   /**
-   * Reads up to `into.length` bytes from `position`. Returns the number of bytes, which is lower only at the end of the
+   * Reads up to `into.length` bytes of a file from `position`. Returns the number of bytes, which is lower only at the end of the
    * file.
    */
   read(name: string, position: number, into: Uint8Array): number;
@@ -55,22 +55,22 @@ export interface Files {
   truncate(name: string, bytes: number): void;
   /** Makes the file's bytes and size durable. */
   sync(name: string): void;
-  /** Renames a file, and replaces an existing one. Durable after `syncDirectory`. */
+  /** Renames a file, and replaces any existing file with the new name. Durable after `syncDirectory`. */
   rename(from: string, to: string): void;
   /** Removes a file. Does nothing if it does not exist. Durable after `syncDirectory`. */
   remove(name: string): void;
   /** Moves a file to `quarantine/` in the data directory, without replacing a file there, and syncs both directories. */
   quarantine(name: string): void;
-  /** Makes creations, renames and removals durable. */
+  /** Fsyncs the data directory, which makes the creation, renaming and removal of its files durable. */
   syncDirectory(): void;
-  /** Free bytes of the file system. */
+  /** Free bytes on the file system of the data directory. */
   freeBytes(): number;
   /**
    * Writes a file that only takes up space, on a copy-on-write file system such as btrfs: there, even overwriting existing bytes
    * fails once the disk is full. Does nothing on other file systems, or when little space is left.
    */
   keepRoom(): void;
-  /** Deletes the file that `keepRoom` wrote, so that a failed write can be tried again. Returns whether there was such a file. */
+  /** Deletes the file with which `keepRoom` reserved disk space, so that a failed write can be retried. Returns whether the file existed. */
   giveRoom(): boolean;
 }
 
@@ -84,11 +84,11 @@ export interface DiskFile {
   close(): void;
 }
 
-/** The result of an `append` or a job. */
+/** The result of a log append or of a background file job. */
 export interface DiskCompletion {
-  /** The token that the caller passed to `append` or `run`. */
+  /** The id by which the caller recognizes this completion: the token that it passed to `append` or `run`. */
   readonly token: number;
-  /** Why the operation failed; undefined if it is durable. After an error, any part of the bytes may have been written. */
+  /** Why the disk operation failed; undefined if its data is durable. After an error, any part of the bytes may have been written. */
   readonly error: FileError | undefined;
   /** The value that a background file job returned; absent for an append. */
   readonly result?: JobResult;
@@ -99,14 +99,14 @@ export interface DiskCompletion {
  * `onWake` is called when there are completions.
  */
 export interface Disk {
-  /** `uring`, `worker` or `simulated`; shown in the node's log and as a metric. */
+  /** Name of the disk backend: `uring`, `worker` or `simulated`. Shown in the node's log and as a metric. */
   readonly kind: string;
   readonly files: Files;
-  /** Called when `poll` has something to return. Never called from inside a method of this disk. */
+  /** Called when `poll` has completed disk operations to return. Never called from inside a method of this disk. */
   onWake: () => void;
-  /** Opens an existing file. */
+  /** Opens an existing file of the data directory for appends and reads. */
   open(name: string): DiskFile;
-  /** Allocates memory for `append` and `read`: pinned, zeroed, a multiple of 4 KiB. The caller keeps it for ever. */
+  /** Allocates an I/O buffer for `append` and `read`: pinned, zeroed, a multiple of 4 KiB. The caller keeps it for ever. */
   allocate(bytes: number): Uint8Array;
   /**
    * Writes `slab[start, end)` at `position`, and then syncs the file's data, as one operation. The bytes must not change
@@ -121,14 +121,14 @@ export interface Disk {
     token: number,
   ): void;
   /**
-   * Reads up to `length` bytes at `position` into `into[0, length)`. Resolves to the number of bytes, which is lower only at
+   * Reads up to `length` bytes of a file at `position` into `into[0, length)`. Resolves to the number of bytes, which is lower only at
    * the end of the file. Rejects with `FileError`.
    */
   read(file: DiskFile, position: number, into: Uint8Array, length: number): Promise<number>;
-  /** Runs a job (see `jobs.ts`) on another thread. Jobs run one at a time, in the order in which they were submitted. */
+  /** Runs a background file job (see `jobs.ts`) on another thread. Jobs run one at a time, in the order in which they were submitted. */
   run(job: DiskJob, token: number): void;
-  /** Returns the completions of `append` and `run` since the last call, in order for each kind. */
+  /** Returns the appends and background jobs that have completed since the last call. Appends are in order, and so are jobs. */
   poll(): DiskCompletion[];
-  /** Waits for operations in progress and frees all resources. Later reads are rejected. */
+  /** Waits for disk operations in progress, then frees all resources of the disk backend. Later reads are rejected. */
   close(): Promise<void>;
 }

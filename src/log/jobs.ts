@@ -3,20 +3,20 @@
 
 import type { ChainEnd } from "./format/segment.ts";
 
-/** Writes the index and the state delta of one sealed segment. */
+/** A background job that writes the offset index and the state delta of one sealed segment. */
 export interface DeriveJob {
   readonly kind: "derive_segment";
   readonly sequence: number;
   readonly salt: number;
   readonly clusterId: string;
   readonly validBytes: number;
-  /** The last entry of the previous segment. */
+  /** The last log entry of the previous segment, which the segment's first entry must follow. */
   readonly chain: ChainEnd;
-  /** The last index of the segment. If the entries end elsewhere, it is damaged. */
+  /** The expected last log index of the segment. If its entries end elsewhere, the segment is damaged. */
   readonly lastIndex: number;
 }
 
-/** Merges a base snapshot and the deltas after it into a new base. */
+/** A background job that merges a state snapshot (base) and the state deltas after it into a new snapshot. */
 export interface MergeJob {
   readonly kind: "merge_base";
   readonly sequence: number;
@@ -26,14 +26,14 @@ export interface MergeJob {
   readonly deltaSequences: readonly number[];
 }
 
-/** A file from which records are moved: a sealed segment or another archive. Plain data, to be sent to another thread. */
+/** A file whose live records compaction moves to a new archive: a sealed segment or another archive. Plain data, to be sent to another thread. */
 export interface ArchiveSource {
   readonly kind: "log" | "archive";
   readonly sequence: number;
   readonly salt: number;
   readonly clusterId: string;
   readonly validBytes: number;
-  /** The last entry before the segment. */
+  /** The last log entry before the segment that is being compacted. */
   readonly chain: ChainEnd;
   readonly lastIndex: number;
 }
@@ -42,7 +42,7 @@ export interface ArchiveSource {
 export interface PlanArchiveJob {
   readonly kind: "plan_archive";
   readonly source: ArchiveSource;
-  /** Pairs of partition key and start offset. Records of all other partitions are dead. */
+  /** Pairs of partition key and start offset, for the partitions whose records compaction keeps. Records of all other partitions are dead. */
   readonly floors: Float64Array;
 }
 
@@ -51,21 +51,21 @@ export interface ArchivePlan {
   readonly chunks: Float64Array;
 }
 
-/** Writes and syncs the next part of an archive that nothing refers to yet. */
+/** A background job that writes and syncs the next part of a new archive file, which is not in use yet. */
 export interface WriteArchiveJob {
   readonly kind: "write_archive";
   readonly sequence: number;
   readonly clusterId: string;
-  /** Bytes of the whole archive. */
+  /** Final size in bytes of the whole archive file. */
   readonly bytes: number;
   /** Position in the archive at which this job writes. The first job creates the file. */
   readonly position: number;
-  /** The chunks to copy, in archive order: for each, the position of its file in `sources`, then its fields. */
+  /** The record batches to copy, in archive order: for each, the index of its file in `sources`, then the batch's fields. */
   readonly chunks: Float64Array;
   readonly sources: readonly ArchiveSource[];
 }
 
-/** Verifies a whole archive and writes its index. */
+/** A background job that verifies a whole archive file and writes its offset index. */
 export interface DeriveArchiveJob {
   readonly kind: "derive_archive";
   readonly sequence: number;
@@ -76,7 +76,7 @@ export interface DeriveArchiveJob {
 /** A background file job. Plain data, which is sent to another thread by structured clone. */
 export type DiskJob =
   /**
-   * Creates a segment of zeros with its header, synced, under its final name. `part` limits the job to some of the zeros, so
+   * Preallocates a segment file: zeros with its header, synced, under its final name. `part` limits the job to some of the zeros, so
    * that other jobs can run between the parts. The last part writes the header.
    */
   | {
@@ -88,14 +88,14 @@ export type DiskJob =
     }
   /** Replaces a small file as a whole: writes and syncs a temporary file, renames it, and syncs the directory. */
   | { readonly kind: "replace_file"; readonly name: string; readonly bytes: Uint8Array }
-  /** Writes one slot of a file in place, and syncs it. */
+  /** Overwrites one fixed-size slot of a file in place, such as a slot of the Raft state file, and syncs the file. */
   | {
       readonly kind: "write_slot";
       readonly name: string;
       readonly position: number;
       readonly bytes: Uint8Array;
     }
-  /** Writes a part of a file that nothing refers to yet. Not synced. */
+  /** Writes a part of a new file that is not in use yet. Does not sync the file. */
   | {
       readonly kind: "write_piece";
       readonly name: string;
@@ -124,10 +124,10 @@ export type DiskJob =
 /** The values that a background file job can return. */
 export interface JobResult {
   readonly freeBytes?: number;
-  /** Result of `free_bytes`: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */
+  /** Result of the `free_bytes` job: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */
   readonly isGone?: boolean;
-  /** Result of `merge_base`. */
+  /** Result of the `merge_base` job: size and last log index of the new state snapshot. */
   readonly base?: { readonly bytes: number; readonly lastIndex: number };
-  /** Result of `plan_archive`. */
+  /** Result of the `plan_archive` job: the record batches that compaction keeps. */
   readonly plan?: ArchivePlan;
 }

@@ -15,18 +15,18 @@ import {
 } from "./format/segment.ts";
 import { visitEntries } from "./format/segment-scan.ts";
 
-/** A segment or an archive of the running log. */
+/** The in-memory metadata of a segment or archive file of a running node. */
 export interface LiveSegment {
   readonly kind: "log" | "archive";
   readonly sequence: number;
   readonly salt: number;
   readonly fileBytes: number;
   firstIndex: number;
-  /** The last entry before this segment. */
+  /** The last log entry before this segment. */
   readonly previous: ChainEnd;
   /** The last entry in the segment; equal to `previous` while the segment is empty. */
   chain: ChainEnd;
-  /** Position of the next write; the valid length once the segment is sealed. */
+  /** Byte position of the next write in the segment; the segment's valid length once it is sealed. */
   position: number;
   isDerived: boolean;
   /** The segment was found damaged and has not been replaced yet. */
@@ -36,9 +36,9 @@ export interface LiveSegment {
   /** Size in bytes of the file with this segment's state changes (its delta); 0 if there is none. Used to plan merges. */
   deltaBytes: number;
   index: SegmentIndex;
-  /** Pairs of the first index of a term in this segment, and the term. */
+  /** The Raft terms in this segment, as pairs of a term's first log index in the segment and the term. */
   readonly terms: [number, number][];
-  /** Positions of some entries, from which to search for an entry by its index. */
+  /** Byte positions of some log entries in the segment. A lookup by log index scans forward from one of them. */
   readonly entryPoints: EntryPoint[];
 }
 
@@ -85,7 +85,7 @@ export function shortenSegment(files: Files, segment: LiveSegment, end: ChainEnd
   segment.chain = end;
 }
 
-/** Makes a prepared segment the one that takes the next write. */
+/** Creates the in-memory metadata of a preallocated segment that becomes the active one and takes the next write. */
 export function freshSegment(header: SegmentHeader, previous: ChainEnd): LiveSegment {
   return {
     kind: "log",
@@ -106,7 +106,7 @@ export function freshSegment(header: SegmentHeader, previous: ChainEnd): LiveSeg
   };
 }
 
-/** Creates the header of a segment that is to be prepared. */
+/** Creates the header for a segment file that is about to be preallocated. */
 export function newSegmentHeader(
   sequence: number,
   options: { readonly segmentBytes: number; readonly randomSalt: () => number },
@@ -136,7 +136,7 @@ export const sealedOf = (segment: LiveSegment): SealedSegment => ({
 /** Name of the file that contains the segment or archive. */
 export const nameOf = (segment: LiveSegment): string => fileName(segment.sequence, segment.kind);
 
-/** An archive, as the running log keeps it. */
+/** Creates the in-memory metadata of an archive file from its manifest entry and its index. */
 export const openArchive = (archive: ArchiveFile, index: SegmentIndex): LiveSegment => ({
   kind: "archive",
   sequence: archive.sequence,
@@ -164,7 +164,7 @@ export const archiveOf = (segment: LiveSegment): ArchiveFile => ({
 });
 
 /**
- * The entry that precedes a segment: `previous` if it is adjacent. Otherwise the previous segment was deleted, and the entry is
+ * The log entry that precedes a segment: `previous` if it is adjacent. Otherwise the previous segment was deleted, and the entry is
  * taken from the manifest's description of `segment`.
  */
 export const chainBefore = (segment: SealedSegment, previous: ChainEnd): ChainEnd =>

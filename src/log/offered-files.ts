@@ -1,4 +1,4 @@
-// The complete files of a log, as a node offers them to a peer and stores them in a backup.
+// The immutable files of a log, as a node offers them to a peer and stores them in a backup.
 
 import { type FileKind, fileName } from "./format/files.ts";
 import { type ArchiveFile, endOf, type SealedSegment } from "./format/manifest.ts";
@@ -14,11 +14,11 @@ export interface OfferedSegment extends SealedSegment {
 export interface OfferedFiles {
   readonly index: number;
   readonly term: number;
-  /** The segments in log order, without a gap after the compaction point. */
+  /** The snapshot's sealed segments in log order. There is no gap between those after the last compacted entry. */
   readonly segments: readonly OfferedSegment[];
-  /** The archives, in log order. */
+  /** The snapshot's archives (files with the records that compaction kept), in log order. */
   readonly archives: readonly ArchiveFile[];
-  /** The compaction point. The base snapshot includes at least all entries up to it. */
+  /** The last compacted log entry (compaction point). The base snapshot includes at least all entries up to it. */
   readonly compacted: ChainEnd | null;
   readonly base: {
     readonly sequence: number;
@@ -57,7 +57,7 @@ export const filesOf = (offer: OfferedFiles): readonly OfferedFile[] => [
       ]),
 ];
 
-/** The entry before a segment. After the compaction point there are no gaps between segments. */
+/** Returns the log entry before a segment of a snapshot. After the last compacted entry, there are no gaps between segments. */
 export const beforeIn = (
   { compacted }: OfferedFiles,
   segment: OfferedSegment,
@@ -65,7 +65,7 @@ export const beforeIn = (
 ): ChainEnd =>
   chainBefore(segment, segment.firstIndex - 1 === compacted?.index ? compacted : previous);
 
-/** The last entry of the log in these files; the compaction point if no segment ends after it. */
+/** The last log entry in a snapshot's files; the last compacted entry if no segment ends after it. */
 export function endOfOffer({
   segments,
   compacted,

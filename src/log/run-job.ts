@@ -11,10 +11,10 @@ import { deriveSegment } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
 import { verifyBase } from "./state/state-file.ts";
 
-/** Zeros are written and synced in steps of this size, so that a sync of the log in between waits for one step at most. */
+/** A new segment is zero-filled and synced in steps of this size, so that a concurrent fsync of the log waits for one step at most. */
 const ZERO_PIECE_BYTES = 1 << 20;
 
-/** Runs one job. Throws `FileError`. */
+/** Runs one background file job of the log. Throws `FileError`. */
 export function runJob(files: Files, job: DiskJob): JobResult {
   switch (job.kind) {
     case "prepare_segment": {

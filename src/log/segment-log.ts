@@ -53,7 +53,7 @@ export interface SealedWrite {
   readonly entryCount: number;
   readonly firstIndex: number;
   readonly previousChecksum: number;
-  /** The last entry of the write. */
+  /** The last log entry in this disk write. */
   readonly chain: ChainEnd;
 }
 
@@ -68,7 +68,7 @@ const NOTHING_OFFERED: OfferedFiles = {
   base: null,
 };
 
-/** The log of one node. */
+/** The on-disk log of one node: appends entries to segment files, and runs the background work on those files. */
 export class SegmentLog {
   readonly segments = new SegmentSet();
   readonly tail: TailBuffer;
@@ -90,7 +90,7 @@ export class SegmentLog {
    * entries.
    */
   onDamaged: (segment: LiveSegment, message: string) => boolean = () => false;
-  /** Called when old entries were reclaimed: those up to this index are gone. */
+  /** Called after compaction has removed the log entries up to this index. */
   onCompacted: (index: number) => void = () => undefined;
   readonly #disk: Disk;
   readonly #open: OpenFiles;
@@ -101,10 +101,10 @@ export class SegmentLog {
   #file: DiskFile | undefined;
   #inFlight: SealedWrite | undefined;
   #syncedIndex: number;
-  /** The `syncedIndex` and `commitIndex` of the newest write frame on disk. */
+  /** The synced and the committed log index that the header of the newest disk write has recorded. */
   #framedIndex: number;
   #framedCommitIndex = 0;
-  /** The last entry that a pending truncation keeps. Set until the write in flight ends and the manifest has the new end. */
+  /** The last log entry that a pending truncation keeps. Set until the write in flight ends and the manifest has the log's new end. */
   #cutTo: ChainEnd | undefined;
   #isCutting = false;
   /** Whether the newest segment was sealed early: it takes no more writes, although it has room. */
@@ -141,11 +141,11 @@ export class SegmentLog {
     this.#upkeep.onDamage = this.reader.onDamage;
     this.entries.onDamage = this.reader.onDamage;
     this.#upkeep.onReclaimed = (olds) => this.#reclaimed(olds);
-    // A log without entries ends at its compaction point.
+    // A log without entries ends at its last compacted entry.
     this.#end = recovered.compacted;
   }
 
-  /** The newest entry that was submitted to the disk. */
+  /** The newest log entry that was submitted to the disk. */
   get placedEnd(): ChainEnd {
     return this.segments.hasActive ? this.segments.active.chain : this.#end;
   }
@@ -162,22 +162,22 @@ export class SegmentLog {
     this.onCompacted(this.segments.compacted.index);
   }
 
-  /** Reclaims space in the background. Must be called often; it limits its own speed. */
+  /** Advances background compaction, which reclaims disk space. Must be called often; compaction throttles itself. */
   reclaim(nowMs: number, floors: Floors): void {
     this.#upkeep.reclaim(nowMs, floors);
   }
 
-  /** Reclaims all space that can be reclaimed, at full speed. */
+  /** Runs compaction without throttling, until all reclaimable disk space is free. */
   reclaimNow(): void {
     this.#upkeep.reclaimer.hurry();
   }
 
-  /** The highest index that is durable on this node. */
+  /** The highest log index that is durable on this node. */
   get syncedIndex(): number {
     return this.#syncedIndex;
   }
 
-  /** Whether a write may be submitted now. */
+  /** Whether the log can submit the next write to the disk now. */
   get isIdle(): boolean {
     return this.#inFlight === undefined;
   }
@@ -187,17 +187,17 @@ export class SegmentLog {
     return this.#cutTo !== undefined;
   }
 
-  /** Whether the disk has no room even for entries that are already part of the log. */
+  /** Whether the disk is so full that even log entries which were already accepted cannot be written. */
   get isOut(): boolean {
     return this.#upkeep.space.isOut;
   }
 
-  /** Whether the disk has too little room for more records. */
+  /** Whether the disk has too little free space to accept more records. */
   get isFull(): boolean {
     return this.#upkeep.isFull;
   }
 
-  /** Bytes of the log's files, including prepared space. */
+  /** Total size in bytes of the log's files, including preallocated space. */
   get segmentBytes(): number {
     const newest = this.segments.all().at(-1);
     const newestBytes = this.segments.hasActive ? newest?.fileBytes : newest?.position;
@@ -226,16 +226,17 @@ export class SegmentLog {
   }
 
   /**
-   * The most bytes that one write may have: what a new segment holds, but not more than the largest entry. The first segment
-   * may be smaller; such a write then goes into the next one.
+   * Maximum size in bytes of one disk write to the log: what a new segment holds, but at most the maximum entry size. The
+   * first segment may be smaller; a write that does not fit there goes into the next segment.
    */
   get writeBytesMax(): number {
     return Math.min(this.#limits.segmentBytes - SEGMENT_DATA_START, ENTRY_BYTES_MAX);
   }
 
   /**
-   * Submits a write: fills in its frame, and places it in the active segment or in a new one. False: no segment has room yet,
-   * or entries are being dropped; try again after a completion. The slab's bytes must not change until the completion.
+   * Submits a disk write of log entries: fills in its frame header, and places it in the active segment or in a new one.
+   * Returns false if no segment has room yet, or the log is being truncated; try again after a disk completion. The write
+   * buffer must not change until the write completes.
    */
   append(write: SealedWrite, commitIndex: number): boolean {
     assert(this.#inFlight === undefined, "Only one write may be in flight");
@@ -272,7 +273,7 @@ export class SegmentLog {
     active.position += bytes;
     active.chain = write.chain;
     this.#inFlight = write;
-    // Pin the buffer: the kernel reads it until the write completes, even if its entries are truncated meanwhile.
+    // Pin the write buffer: the kernel reads it until the write completes, even if its log entries are truncated meanwhile.
     slab.pins += 1;
     this.#framedIndex = this.#syncedIndex;
     this.#framedCommitIndex = Math.min(commitIndex, write.chain.index);
@@ -304,7 +305,10 @@ export class SegmentLog {
     }
   }
 
-  /** Whether an empty write frame is needed, because some entries are durable or committed and no frame on disk says so yet. */
+  /**
+   * Whether a write frame (write header) without entries is needed, because no frame on disk records yet that the newest
+   * entries are durable or committed.
+   */
   needsIdleFrame(commitIndex: number): boolean {
     if (!this.isIdle || this.isCutting) return false;
     // The active segment is damaged and can be repaired only after another segment has taken over the writes.
@@ -315,7 +319,7 @@ export class SegmentLog {
     );
   }
 
-  /** Writes a frame without entries. It records that the last batch is durable and committed. */
+  /** Appends a write frame (write header) without entries to the log. It records that the last entries are durable and committed. */
   appendIdleFrame(commitIndex: number): boolean {
     const slab = this.tail.slabFor(FRAME_BYTES);
     const start = slab.used;
@@ -336,7 +340,7 @@ export class SegmentLog {
     return isTaken;
   }
 
-  /** Handles one completion of the disk. Throws `FatalError` after a failed write or sync: the node must not go on. */
+  /** Handles one completed disk operation. Throws `FatalError` after a failed write or fsync: the node must not go on. */
   completed(completion: DiskCompletion): LogEvent | undefined {
     if (completion.token !== APPEND_TOKEN) return this.#upkeep.jobs.completed(completion);
     const write = this.#inFlight;
@@ -358,7 +362,7 @@ export class SegmentLog {
     return { kind: "synced", index: this.#syncedIndex };
   }
 
-  /** Repeats a write for which the disk had no room. Nothing of it was synced, so the same bytes go to the same position. */
+  /** Retries a log write that failed because the disk was full. Nothing of it was synced, so the same bytes go to the same position. */
   #appendAgain({ slab, start, end }: SealedWrite): void {
     assert(this.#file !== undefined, "A write must be in flight to an open file");
     const position = this.segments.active.position - (end - start);
@@ -366,8 +370,9 @@ export class SegmentLog {
   }
 
   /**
-   * Drops every entry after `end`. They were never committed, so no client got an acknowledgement, and indexes and state deltas
-   * on disk do not contain them. Nothing can be appended until the manifest states the new end.
+   * Truncates the log after the entry `end`. The removed entries were never committed, so no client got an
+   * acknowledgement, and indexes and state deltas on disk do not contain them. Nothing can be appended until the manifest
+   * has the log's new end.
    */
   cut(end: ChainEnd): void {
     if (end.index >= (this.#cutTo ?? this.placedEnd).index) return;
@@ -377,7 +382,7 @@ export class SegmentLog {
     if (this.#inFlight === undefined) this.#cut(end);
   }
 
-  /** Drops the entries after `end` from the files. No write may be in flight. */
+  /** Removes the log entries after `end` from the segments. No write may be in flight. */
   #cut(end: ChainEnd): void {
     if (this.#isCutting) return;
     this.#isCutting = true;
@@ -387,7 +392,7 @@ export class SegmentLog {
     this.reader.forget();
     this.entries.forget();
     const dropped: LiveSegment[] = [];
-    // Keep an empty segment at the new end: it loses no entries, and a pending manifest write may already list it.
+    // Keep an empty segment at the truncation point: it loses no entries, and a pending manifest write may already list it.
     const isBehind = ({ firstIndex, chain }: LiveSegment): boolean =>
       firstIndex > end.index && chain.index > end.index;
     while (this.segments.hasActive && isBehind(this.segments.active))
@@ -412,7 +417,7 @@ export class SegmentLog {
     this.#upkeep.saveMeta(meta);
   }
 
-  /** Starts background work that is due. @param appliedIndex Indexes and state deltas are written only for applied segments. */
+  /** Starts the log's due background work. @param appliedIndex Indexes and state deltas are written only for applied segments. */
   maintain(appliedIndex: number): void {
     this.#upkeep.maintain(appliedIndex, this.#syncedIndex);
   }
@@ -421,13 +426,13 @@ export class SegmentLog {
   #damaged(segment: LiveSegment, message: string): boolean {
     segment.isDamaged = true;
     const isRepairing = this.onDamaged(segment, message);
-    // Only a full segment can be replaced, so further writes go into a new one.
+    // A repair cannot replace the segment that takes writes, so further writes go into a new segment.
     if (isRepairing && this.segments.hasActive && segment === this.segments.active)
       this.#isSealed = true;
     return isRepairing;
   }
 
-  /** Notes damage that was found by a read outside of this log's own readers, in the file `name`. */
+  /** Reports that a read which bypassed the log's own readers has failed on the file `name`, which may be damaged. */
   readFailed(name: string | undefined, error: unknown): void {
     if (!isUnreadable(error)) return;
     const segment = this.segments.all().find((live) => nameOf(live) === name);
@@ -435,8 +440,8 @@ export class SegmentLog {
   }
 
   /**
-   * Notes why this node's data cannot be used, and stops the node. At its next start it refuses to run, or moves its data to
-   * `quarantine/`.
+   * Records in the manifest why this node's data cannot be used, and stops the node. At its next start, the node refuses
+   * to run or moves its data to `quarantine/`.
    */
   condemn(message: string): void {
     this.#upkeep.manifest.condemn(message);
@@ -468,8 +473,8 @@ export class SegmentLog {
   }
 
   /**
-   * Whether it is enough to repair the records of a damaged segment, without its other entries: the base snapshot already
-   * includes all that the segment changed in the state.
+   * Whether a repair of a damaged segment may fetch only its records, not its whole log entries. That is enough if the
+   * base snapshot already includes all state changes of the segment.
    */
   mayKeepRecordsAlone(damaged: LiveSegment): boolean {
     const mayRepair = this.mayRepair(damaged) && !damaged.isRepairing;
@@ -484,17 +489,17 @@ export class SegmentLog {
     this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: no peer has its entries`);
   }
 
-  /** Asks for a new base snapshot that includes as many entries as possible. */
+  /** Requests a new state snapshot (base) that includes as many log entries as possible. */
   wantBase(): void {
     this.#upkeep.reclaimer.wantsBase = true;
   }
 
-  /** Begins to repair a damaged file by an archive of its live records. */
+  /** Begins to repair a damaged segment or archive by writing its live records, fetched from peers, to a new archive. */
   repairRecords(damaged: LiveSegment, floorOf: Floors["floorOf"]): ArchiveRepair {
     return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf);
   }
 
-  /** Verifies the archive of a finished repair, and replaces the damaged file by it. */
+  /** Verifies the new archive file that a repair has written, and replaces the damaged file by it. */
   repairedRecords(repair: ArchiveRepair, done: (error: FileError | undefined) => void): void {
     const take = (archive: LiveSegment | undefined): void =>
       this.#upkeep.reclaimer.replace(repair.damaged, archive, () => done(undefined));
@@ -506,7 +511,7 @@ export class SegmentLog {
       );
   }
 
-  /** Replaces a damaged segment by the repaired and verified one. */
+  /** Replaces a damaged segment by its repaired and verified copy. */
   repaired(repair: SegmentRepair, then: () => void): void {
     this.#upkeep.replaceSegment(repair.damaged, repair.fresh, () => {
       this.reader.forget();
@@ -515,14 +520,14 @@ export class SegmentLog {
     });
   }
 
-  /** The files from which another node can be re-synced; undefined if there are none yet. */
+  /** The log's immutable files, as a snapshot from which another node can re-sync; undefined if there are none yet. */
   offer(): OfferedFiles | undefined {
     return this.#upkeep.offer();
   }
 
   /**
-   * The files that contain the log up to an applied entry, for a backup: the complete ones, and the segments after them,
-   * which may contain further entries.
+   * The files that contain the log up to an applied entry, for a backup: the immutable files, and the newer segments,
+   * which may also contain later entries.
    */
   filesUpTo(appliedIndex: number): Pick<BackupHead, "offer" | "open"> {
     const offer = this.offer() ?? NOTHING_OFFERED;
@@ -541,32 +546,32 @@ export class SegmentLog {
     return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun);
   }
 
-  /** Replaces the files of this log by a received set. The log must not be used after this. Blocks. */
+  /** Replaces the files of this log by a snapshot received from a peer. This log object must not be used afterwards. Blocks. */
   replaceBy(incoming: IncomingFiles): void {
     assert(this.isQuiet, "A log must be idle when it is replaced");
     incoming.install(this.#disk.files);
   }
 
   /**
-   * Gives the directory a new incarnation before it is opened again, so that other nodes do not rely on what the old one had
-   * acknowledged.
+   * Gives the data directory a new incarnation (id) before it is opened again, so that other nodes do not rely on what the
+   * old incarnation had acknowledged.
    */
   reincarnate(meta: Meta): void {
     assert(this.isQuiet, "A log must be idle when it is opened again");
     replaceFile(this.#disk.files, META_FILE, encodeChecked(meta));
   }
 
-  /** Whether no write and no background job is in progress. */
+  /** Whether the log has no disk write and no background job in progress. */
   get isQuiet(): boolean {
     return this.isIdle && this.#upkeep.jobs.isQuiet;
   }
 
-  /** Asks the disk how much space is free. */
+  /** Starts a background check of the free disk space. */
   askRoom(): void {
     this.#upkeep.askRoom();
   }
 
-  /** Closes the files. No write and no job may be in progress. */
+  /** Closes the log's files. No write and no background job may be in progress. */
   close(): void {
     this.#open.close();
     this.#file?.close();

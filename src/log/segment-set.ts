@@ -12,18 +12,18 @@ interface PartitionSegments {
   readonly firstOffsets: number[];
 }
 
-/** Archives and segments, sealed and active, in the order of the log. */
+/** All files of a log that hold records (archives, sealed segments and the active segment), in log order. */
 export class SegmentSet {
   readonly #segments: LiveSegment[] = [];
   readonly #partitions = new Map<number, PartitionSegments>();
-  /** The last compacted entry. The log has every later entry. Of the compacted entries, only records remain. */
+  /** The last compacted log entry. The log has every later entry. Of the compacted entries, only records remain. */
   compacted: ChainEnd = CHAIN_START;
-  /** Changes whenever records move to another file. */
+  /** A counter that changes whenever records move to another file of the log. */
   generation = 0;
   /** Cached size and archive count of all segments but the newest, which still grows. Undefined after the list changes. */
   #sums: { readonly bytes: number; readonly archives: number } | undefined;
 
-  /** Bytes of all segments except the newest, and how many of them are archives. Cached, because it is read often. */
+  /** Total size of all segments and archives except the newest, and the number of archives among them. Cached, because it is read often. */
   get sums(): { readonly bytes: number; readonly archives: number } {
     if (this.#sums === undefined) {
       let [bytes, archives] = [0, 0];
@@ -36,7 +36,7 @@ export class SegmentSet {
     return this.#sums;
   }
 
-  /** Bytes of the log after the segment that contains the entry `index`. */
+  /** Total size in bytes of the segments after the one that contains the log entry at `index`. */
   bytesAfter(index: number): number {
     let bytes = 0;
     for (let i = this.#segments.length - 1; i >= 0; i--) {
@@ -47,7 +47,7 @@ export class SegmentSet {
     return bytes;
   }
 
-  /** Bytes of the log after the entry `index`. Approximate, because only the positions of some entries are known. */
+  /** Size in bytes of the log after the entry at `index`. Approximate, because only the positions of some entries are known. */
   bytesBehind(index: number): number {
     const next = Math.max(index, this.compacted.index) + 1;
     if (next > (this.#segments.at(-1)?.chain.index ?? 0)) return 0;
@@ -56,7 +56,7 @@ export class SegmentSet {
     return this.bytesAfter(next) + segment.position - (point?.position ?? SEGMENT_DATA_START);
   }
 
-  /** Adds the next segment. While it is the active one, it reports each partition that gets its first record there. */
+  /** Adds the log's next segment. While that segment is active, it reports each partition that gets its first record there. */
   add(segment: LiveSegment): void {
     const last = this.#segments.at(-1);
     const isNext =
@@ -97,8 +97,8 @@ export class SegmentSet {
   }
 
   /**
-   * Replaces adjacent segments and archives by the archive that their live records were moved to. Up to `compacted` only
-   * records are left.
+   * Replaces adjacent segments and archives by the archive to which compaction moved their live records. Of the log
+   * entries up to `compacted`, only records remain.
    */
   reclaim(
     olds: readonly LiveSegment[],
@@ -142,7 +142,7 @@ export class SegmentSet {
     return this.#segments.includes(segment);
   }
 
-  /** Replaces a segment by another one with the same entries. */
+  /** Replaces a segment of the log by a copy that has the same entries. */
   replace(old: LiveSegment, fresh: LiveSegment): void {
     const at = this.#segments.indexOf(old);
     assert(at >= 0, `Segment ${old.sequence} must be part of the log`);
@@ -155,7 +155,7 @@ export class SegmentSet {
     }
   }
 
-  /** The segment that contains the entry `index`. The entry must be above the compaction point. */
+  /** Returns the segment that contains the log entry at `index`. The entry must be newer than the last compacted entry. */
   withEntry(index: number): LiveSegment {
     let low = 0;
     let high = this.#segments.length - 1;
@@ -175,12 +175,12 @@ export class SegmentSet {
     return found;
   }
 
-  /** Number of segments and archives. */
+  /** Number of segment and archive files in the log. */
   get size(): number {
     return this.#segments.length;
   }
 
-  /** All segments and archives, oldest first. */
+  /** All segments and archives of the log, oldest first. */
   all(): readonly LiveSegment[] {
     return this.#segments;
   }
@@ -191,7 +191,7 @@ export class SegmentSet {
     return newest?.kind === "log" && newest.firstIndex > this.compacted.index;
   }
 
-  /** The segment that takes writes. */
+  /** The active segment, to which the log appends new entries. */
   get active(): LiveSegment {
     const active = this.#segments.at(-1);
     assert(active !== undefined, "The log must have an active segment");
@@ -215,12 +215,12 @@ export class SegmentSet {
     return held.segments[low - 1];
   }
 
-  /** The segments of a partition, oldest first. */
+  /** The segments and archives that contain records of a partition, oldest first. */
   of(key: number): readonly LiveSegment[] {
     return this.#partitions.get(key)?.segments ?? [];
   }
 
-  /** The next segment after `segment` that contains the partition. If `segment` was reclaimed, the one that has `offset` now. */
+  /** The next segment after `segment` that contains the partition. If compaction has removed `segment`, the file that has `offset` now. */
   afterOf(key: number, segment: LiveSegment, offset: number): LiveSegment | undefined {
     const segments = this.#partitions.get(key)?.segments ?? [];
     const at = segments.indexOf(segment);
@@ -232,7 +232,7 @@ export class SegmentSet {
     return this.#segments[this.#segments.indexOf(segment) + 1];
   }
 
-  /** The segment and the position from which to search for `offset`. */
+  /** Returns the segment and the byte position from which to scan for `offset` of a partition. */
   find(
     key: number,
     offset: number,

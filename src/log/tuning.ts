@@ -3,49 +3,46 @@
 
 /** Limits of the log's background work and of its readers. */
 export interface LogTuning {
-  /** Deltas are merged into a base snapshot when they are larger than this, and larger than a quarter of the base. */
+  /** State deltas are merged into a new base snapshot when their size exceeds both this many bytes and a quarter of the snapshot. */
   readonly mergeBytesMin: number;
-  /** With more state deltas than this, they are merged whatever their size. */
+  /** When there are more state deltas than this, they are merged into a new base snapshot whatever their size. */
   readonly mergeDeltasMax: number;
-  /** This many of the newest sealed segments are not reclaimed, so that followers can still read their entries. */
+  /** This many of the newest sealed segments are not compacted, so that followers can still read their entries. */
   readonly segmentsKept: number;
   /** Writes stall when this many committed segments have no index yet. */
   readonly underivedMax: number;
-  /** Bytes of a spare segment that one job fills with zeros. An urgent job waits for one such job at most. */
+  /** Bytes of a preallocated segment that one background job fills with zeros. An urgent job waits for one such job at most. */
   readonly prepareJobBytes: number;
   /** Every sealed segment is verified once in this many milliseconds. */
   readonly scrubPassMs: number;
-  /** Bytes that reclaiming reads and writes per second; up to `reclaimHasteMax` times as many when disk space is short. */
+  /** Bytes that compaction reads and writes per second; up to `reclaimHasteMax` times as many when disk space is short. */
   readonly reclaimBytesPerSecond: number;
   readonly reclaimHasteMax: number;
-  /** Bytes of records that one step of a reclaiming run moves and syncs. */
+  /** Bytes of records that one step of a compaction run moves and syncs. */
   readonly reclaimPieceBytes: number;
-  /** This many adjacent small archives are merged into one, if none of them makes up half of their total size. */
+  /** Compaction merges this many adjacent small archive files into one, if none of them makes up half of their total size. */
   readonly smallArchivesMin: number;
-  /** Limit of the files that one reclaiming run reads. Their space is freed before the next run begins. */
+  /** Maximum number of files that one compaction run reads. Their space is freed before the next run begins. */
   readonly reclaimSourcesMax: number;
-  /** Milliseconds until reclaiming is tried again after a failed run, for example when the disk was full. */
+  /** Milliseconds until compaction is tried again after a failed run, for example when the disk was full. */
   readonly reclaimAgainMs: number;
-  /** Partitions per step that are checked to find out how much of a segment is still live. */
+  /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** Bytes that a read of records requests from the disk at a time. */
   readonly readPieceBytes: number;
   /**
-   * A chunk of more than two blocks is divided into blocks of this many bytes. The division is remembered for
-   * `dividedChunksMax` chunks.
+   * A record batch larger than two blocks is divided into blocks of this many bytes for reading. The block positions are
+   * cached for `dividedChunksMax` batches.
    */
   readonly chunkBlockBytes: number;
-  /** Number of read buffers that are kept for reuse. */
+  /** Number of buffers for disk reads of records that are kept for reuse. */
   readonly readBuffersKept: number;
   readonly dividedChunksMax: number;
-  /** Maximum number of files that stay open while no read uses them. */
+  /** Maximum number of segment and archive files that stay open while no read uses them. */
   readonly idleFilesMax: number;
-  /**
-   * When a retention pass reads a range of the log, the range counts for at least this many bytes, because finding it takes
-   * time too.
-   */
+  /** The minimum number of bytes that each range read by a retention pass counts as, because finding a range in the log takes time too. */
   readonly walkedStretchBytesMin: number;
-  /** Bytes that a read of entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
+  /** Bytes that a read of log entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
   readonly entryPieceBytes: number;
   readonly entryPiecesKept: number;
   /** Maximum number of cached log positions, from which reads for followers continue without a search. */
@@ -74,7 +71,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   dividedChunksMax: 1000,
   idleFilesMax: 64,
   walkedStretchBytesMin: 4096,
-  // Room for 1 MiB of entries, plus the write frames between them.
+  // A read buffer has room for 1 MiB of log entries, plus the write headers (frames) between them.
   entryPieceBytes: (1 << 20) + (64 << 10),
   entryPiecesKept: 4,
   entryPlacesMax: 16,

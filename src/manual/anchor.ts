@@ -1,4 +1,4 @@
-// Anchors of headings.
+// Creates the link anchors of headings in the documentation.
 
 /** The anchor of a heading, spelled as on GitHub: underscores are kept. */
 export const anchor = (heading: string): string =>

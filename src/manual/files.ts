@@ -11,6 +11,6 @@ const FILES = readAssets(
   "../docs/operating",
 );
 
-/** A file by its name; undefined when it does not exist. */
+/** Returns an embedded file of the documentation by its name; undefined when it does not exist. */
 export const manualFile = (name: string): { type: string; text: string } | undefined =>
   Object.hasOwn(FILES, `/${name}`) ? FILES[`/${name}`] : undefined;

@@ -13,16 +13,16 @@ const SECTIONS: Readonly<Record<string, string>> = {
   reference: "Reference",
 };
 
-/** Paths of all pages. */
+/** The URL paths of all documentation pages. */
 export const pagePaths: readonly string[] = [
   ...MANUAL.map(({ path }) => path),
   ...Object.keys(ALIASES),
 ];
 
-/** HTML of the pages requested so far. Each page is rendered once, and all replies share the same text. */
+/** Cache of the documentation pages rendered so far. Each page is rendered to HTML once, and all replies share the same text. */
 const RENDERED = new Map<Page, string>();
 
-/** A page as HTML; undefined when it does not exist. */
+/** Renders a documentation page as HTML; undefined when the page does not exist. */
 export function page(path: string): string | undefined {
   const wanted = Object.hasOwn(ALIASES, path) ? ALIASES[path] : path;
   const found = MANUAL.find((known) => known.path === wanted);
@@ -32,7 +32,7 @@ export function page(path: string): string | undefined {
   return html;
 }
 
-/** The table of contents. */
+/** Renders the documentation's table of contents as HTML. */
 export function indexPage(): string {
   const lists = Object.entries(SECTIONS).map(([section, title]) => {
     const links = pagesOf(section).map((known) => `<li>${linkTo(known)}</li>`);
@@ -42,7 +42,7 @@ export function indexPage(): string {
   return layout("Ayder", `<h1>Ayder</h1><p>${start}</p>${lists.join("")}`);
 }
 
-/** The sections that contain all words of a query. */
+/** Renders the search results as HTML: the sections of the documentation that contain all words of a query. */
 export function searchPage(query: string): string {
   const findings = search(query).map(
     ({ link, page: title, heading, excerpt }) =>
@@ -83,7 +83,7 @@ function render(at: Page): string {
   return layout(at.title, content + end, { at, parts });
 }
 
-/** The address on the node of a link between documents; undefined: the target is not embedded. */
+/** Converts a link between Markdown documents into the URL at which the node serves its target; undefined: the target is not embedded. */
 function addressOf(at: Page, href: string): string | undefined {
   if (/^([a-z]+:|[/#])/.test(href)) return href;
   const [path = "", fragment] = href.split("#");
@@ -96,7 +96,7 @@ function addressOf(at: Page, href: string): string | undefined {
 }
 
 /**
- * Wraps content in a complete HTML page with the menu.
+ * Wraps content in a complete HTML page with the documentation's menu.
  * @param place The current page with the links to its sections, or the search query.
  */
 function layout(

@@ -30,7 +30,7 @@ import metricsText from "../../docs/reference/metrics.md" with { type: "text" };
 import startText from "../../docs/start.md" with { type: "text" };
 import upgradingText from "../../UPGRADING.md" with { type: "text" };
 
-/** A page: its path under `/docs`, and its source file in the repository. */
+/** A documentation page: its path under `/docs`, and its source file in the repository. */
 export interface Page {
   readonly path: string;
   readonly title: string;

@@ -5,29 +5,29 @@ import { MANUAL } from "./pages.ts";
 
 /** A search result: a section of the documentation that contains all search terms. */
 export interface Finding {
-  /** The URL at which the node serves the section. */
+  /** The URL at which the node serves the documentation section that was found. */
   readonly link: string;
   readonly page: string;
   readonly heading: string;
-  /** The text around the first search term. */
+  /** An excerpt of the documentation section around the first search term. */
   readonly excerpt: string;
 }
 
 interface Section extends Omit<Finding, "excerpt"> {
   readonly text: string;
-  /** Title, heading and text in lower case. */
+  /** A documentation section's page title, heading and text in lower case, for searching. */
   readonly fields: readonly [string, string, string];
 }
 
 const FINDINGS_MAX = 30;
 const WORDS_MAX = 8;
 const EXCERPT_CHARS = 180;
-/** The score of a match in the page title, in the section heading and in the text. */
+/** The search score of a match in the page title, in the section heading and in the text. */
 const WEIGHTS = [5, 10, 1] as const;
 
 let sections: readonly Section[] | undefined;
 
-/** The sections that contain all words of a query, best first. */
+/** Returns the sections of the documentation that contain all words of a query, best match first. */
 export function search(query: string): readonly Finding[] {
   sections ??= MANUAL.flatMap(sectionsOf);
   const words = query.toLowerCase().split(/\s+/).filter(Boolean).slice(0, WORDS_MAX);
@@ -63,7 +63,7 @@ function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonl
       isCode = !isCode;
       continue;
     }
-    // Inside a code block, `#` begins a comment, not a heading.
+    // Inside a Markdown code block, `#` begins a comment, not a heading.
     const heading = isCode ? undefined : /^#+ (.*)$/.exec(line)?.[1];
     if (heading !== undefined) parts.push({ heading: plain(heading), lines: [] });
     else parts.at(-1)?.lines.push(line);

@@ -1,4 +1,4 @@
-// The series of `/metrics_ha`: the cluster as one node sees it. Names that begin with `ramforge_` belong to the published
+// The Prometheus series of `/metrics_ha`: the cluster as one node sees it. Names that begin with `ramforge_` belong to the published
 // interface and must not change. `docs/reference/metrics.md` lists all series, and a test checks that list.
 
 import { type Metric, Registry } from "prom-client";
@@ -6,11 +6,11 @@ import type { NodeProbe } from "../broker/mod.ts";
 import type { Metrics } from "./registry.ts";
 import { counters, gauge, gauges, type Sample } from "./series.ts";
 
-/** The cluster, as one node sees it. */
+/** The statistics of the cluster, as one node sees them. */
 export type ClusterNumbers = ReturnType<NodeProbe["cluster"]>;
 type PeerNumbers = ClusterNumbers["peers"][number];
 
-/** Values of `ramforge_ha_role`, as published. */
+/** The values of the metric `ramforge_ha_role`, which are part of the published interface. */
 const ROLES = { leader: 0, follower: 1, candidate: 2, learner: 3 } as const;
 
 const PEER_STATES = ["probe", "replicate", "snapshot", "unknown"] as const;
@@ -100,7 +100,7 @@ const nodeMetrics = (read: () => ClusterNumbers): readonly Metric[] => [
   ),
 ];
 
-/** One sample per peer. */
+/** Builds the samples of a metric that has one value per peer node. */
 const perPeer =
   (
     read: () => ClusterNumbers,

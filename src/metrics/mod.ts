@@ -1,5 +1,6 @@
-// Turns the counters of other modules into Prometheus text. Counts nothing itself and keeps no history. Invariants: a scrape
-// costs no more than what it shows, and the number of series is limited. Called by `main`.
+// Turns the counters of other modules into Prometheus text. This module counts nothing itself and keeps no history. The
+// cost of a scrape depends only on the series that it shows, and the number of series is limited. `main` calls this
+// module.
 
 export { type ClusterNumbers, createHaMetrics } from "./cluster.ts";
 export { createMetrics, type MetricsSources } from "./registry.ts";

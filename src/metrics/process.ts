@@ -5,10 +5,10 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Metric } from "prom-client";
 import { counter, gauge, gauges } from "./series.ts";
 
-/** Milliseconds between two samples of the event loop: 20 a second cost almost no processor time. */
+/** Milliseconds between two samples of the event loop's delay: 20 samples a second cost almost no processor time. */
 const LOOP_LOOK_MS = 50;
 
-/** Counts garbage collections. Each of them frees an object that nothing refers to, which calls the registry back. */
+/** Counts garbage collections. Each collection frees an unreferenced dummy object, which triggers a `FinalizationRegistry` callback. */
 function countCollections(): () => number {
   let collections = 0;
   const registry = new FinalizationRegistry(() => {
@@ -19,7 +19,7 @@ function countCollections(): () => number {
   return () => collections;
 }
 
-/** The metrics of this process. */
+/** Creates the Prometheus metrics of this process: processor time, memory, garbage collections and event-loop delay. */
 export function processMetrics(): readonly Metric[] {
   const startedSeconds = (Date.now() - process.uptime() * 1000) / 1000;
   const collections = countCollections();

@@ -1,4 +1,4 @@
-// All series of the node, by name. `docs/reference/metrics.md` lists them too, and a test checks that list.
+// Defines all Prometheus series of the node. `docs/reference/metrics.md` lists them too, and a test checks that list.
 
 import { Registry } from "prom-client";
 import type { NodeProbe } from "../broker/mod.ts";
@@ -16,17 +16,17 @@ export interface MetricsSources {
   readonly certificates: () => readonly { readonly path: string; readonly endsMs: number }[];
 }
 
-/** Creates the text of a scrape. */
+/** Renders the text of a Prometheus scrape. */
 export interface Metrics {
-  /** Reads all sources and prints them in Prometheus text format. */
+  /** Reads all counters, and returns them in the Prometheus text format. */
   text(): Promise<string>;
 }
 
-/** Limits of the number of series. */
+/** Limits on the number of Prometheus series that a node exports. */
 export interface SeriesLimits {
-  /** Maximum number of topics that have series of their own. All others share one. */
+  /** Maximum number of topics that have Prometheus series of their own. All other topics share one series. */
   readonly topicsMax: number;
-  /** Maximum number of groups, counted per partition, that have series of their own. The others have none. */
+  /** Maximum number of consumer groups, counted per partition, that have Prometheus series. Other groups have none. */
   readonly groupsMax: number;
 }
 
@@ -137,7 +137,7 @@ const httpMetrics = ({ http }: MetricsSources) => [
 
 type Traffic = ReturnType<HttpServer["probe"]["traffic"]>;
 
-/** One sample per topic up to the series limit, and one for all other topics together, to keep a scrape small. */
+/** Yields one metric sample per topic up to the series limit, and one for all other topics together, to keep a scrape small. */
 function* perTopic(
   { http, node }: MetricsSources,
   topicsMax: number,
@@ -155,7 +155,7 @@ function* perTopic(
       others += value;
     }
   }
-  // The label value for all other topics is not a valid topic name, so it cannot collide with one.
+  // The label value `*`, which stands for all other topics, is not a valid topic name, so it cannot collide with a real topic.
   if (others > 0) yield { value: others, labels: { topic: "*" } };
 }
 
@@ -204,7 +204,7 @@ type QueueSample = NonNullable<
   ReturnType<NodeProbe["queues"]> extends Iterable<infer S> ? S : never
 >;
 
-/** Samples per work queue, for a limited number of queues, to keep a scrape small. */
+/** Yields metric samples per work queue, for a limited number of queues, to keep a scrape small. */
 function* perQueue(
   { node }: MetricsSources,
   queuesMax: number,
@@ -259,7 +259,7 @@ const keyMetrics = ({ node }: MetricsSources) => [
   ),
 ];
 
-/** Memory of data that the node stores, caches or sends. All other memory belongs to the heap of the process. */
+/** Metrics of the memory for data that the node stores, caches or sends. All other memory belongs to the heap of the process. */
 const memoryMetrics = ({ node, http }: MetricsSources) => [
   gauges("ayder_memory_bytes", "Memory by use.", function* samples() {
     for (const [owner, value] of Object.entries(node().memory()))

@@ -1,9 +1,9 @@
-// Metrics that read their values when they are scraped, from the module that counts them. Nothing is counted twice.
+// Prometheus metrics that read their values at scrape time, from the module that counts them. Nothing is counted twice.
 
 import type { Metric } from "prom-client";
 import type { Histogram } from "../lib/histogram.ts";
 
-/** Labels of a sample. */
+/** The labels of a Prometheus sample. */
 export type Labels = Readonly<Record<string, string | number>>;
 
 /** One sample of a Prometheus metric: a value with its labels. */
@@ -14,7 +14,7 @@ export interface Sample {
   readonly metricName?: string;
 }
 
-/** One histogram with its labels. */
+/** One Prometheus histogram with its labels. */
 export interface LabelledHistogram {
   readonly histogram: Histogram;
   readonly labels: Labels;
@@ -22,7 +22,7 @@ export interface LabelledHistogram {
 
 type Kind = "counter" | "gauge" | "histogram";
 
-/** The interface that the registry requires of a metric. */
+/** The interface that prom-client's registry requires of a metric. */
 interface Series {
   readonly name: string;
   readonly help: string;
@@ -43,31 +43,31 @@ function series(kind: Kind, name: string, help: string, read: () => Iterable<Sam
     help,
     type: kind,
     get: async () => ({ name, help, type: kind, aggregator: "sum", values: [...read()] }),
-    // The values belong to the modules that count them, so the registry cannot reset them.
+    // A metric's values belong to the module that counts them, so prom-client's registry cannot reset them.
     reset: () => undefined,
   };
-  // The registry only calls `get`, but its types accept only its own classes.
+  // Cast to `Metric`: prom-client's registry only calls `get`, but its types accept only its own classes.
   return made as unknown as Metric;
 }
 
-/** A value that goes up and down. */
+/** Creates a Prometheus gauge, whose value is read at each scrape. */
 export const gauge = (name: string, help: string, read: () => number): Metric =>
   series("gauge", name, help, () => [{ value: read(), labels: {} }]);
 
-/** Values that go up and down, one per label set. */
+/** Creates a Prometheus gauge with one value per label set, read at each scrape. */
 export const gauges = (name: string, help: string, read: () => Iterable<Sample>): Metric =>
   series("gauge", name, help, read);
 
-/** A value that only goes up. `name` ends in `_total`. */
+/** Creates a Prometheus counter, whose value is read at each scrape. `name` ends in `_total`. */
 export const counter = (name: string, help: string, read: () => number): Metric =>
   series("counter", name, help, () => [{ value: read(), labels: {} }]);
 
-/** Values that only go up, one per label set. `name` ends in `_total`. */
+/** Creates a Prometheus counter with one value per label set, read at each scrape. `name` ends in `_total`. */
 export const counters = (name: string, help: string, read: () => Iterable<Sample>): Metric =>
   series("counter", name, help, read);
 
 /**
- * Histograms, one per label set.
+ * Creates a Prometheus metric with one histogram per label set.
  * @param scale Factor that converts the recorded unit to the base unit: 1e-6 for microseconds.
  */
 export const histograms = (
@@ -85,7 +85,7 @@ function* bucketsOf(name: string, scale: number, one: LabelledHistogram): Iterab
   let sum = 0;
   for (let i = 0; i < histogram.bounds.length; i++) {
     sum += histogram.counts[i] ?? 0;
-    // Bounds such as 0.00005 * 2^3 are not exact. A label must be the same at every scrape, and easy to read.
+    // Round the bucket bound: 0.00005 * 2^3 is not exact as a double, and the `le` label must be stable and easy to read.
     const le = Number(((histogram.bounds[i] ?? 0) * scale).toPrecision(6));
     yield { metricName: `${name}_bucket`, value: sum, labels: { ...labels, le } };
   }

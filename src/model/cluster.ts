@@ -1,9 +1,9 @@
 // The members of a cluster, as they are stated in the log and in the node's own `state` file.
 
-/** Priority of a node that sets none. */
+/** Leadership priority of a node that configures none. */
 export const NODE_PRIORITY_DEFAULT = 100;
 
-/** One node of a cluster. */
+/** One node of a cluster, as the membership describes it. */
 export interface Member {
   readonly nodeId: string;
   /** Where peers reach the member: `host:port`, IPv6 in brackets; empty for a node that never had peers. */
@@ -21,7 +21,7 @@ export interface Member {
   readonly isReturning: boolean;
 }
 
-/** Fields for changing several voters at once. No version uses them, but earlier versions refuse a membership without them. */
+/** Joint-consensus fields of a stored Raft membership. No version of Ayder uses them, but earlier versions refuse a membership without them. */
 interface JointFields {
   readonly outgoing: readonly [];
   readonly learnersNext: readonly [];
@@ -36,11 +36,11 @@ export const NO_JOINT_FIELDS: JointFields = { outgoing: [], learnersNext: [], au
  * `members`.
  */
 export interface Membership extends JointFields {
-  /** Version number of the membership, which grows with every change. */
+  /** Version number of the cluster membership, which grows with every membership change. */
   readonly epoch: number;
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /** All members, sorted by id. */
+  /** All members of the cluster, sorted by node id. */
   readonly members: readonly Member[];
 }
 
@@ -66,7 +66,7 @@ export const aloneAs = (nodeId: string, incarnation: string): Membership => ({
 export const isAlone = (membership: Membership, nodeId: string): boolean =>
   membership.voters.length === 1 && membership.voters[0] === nodeId;
 
-/** Whether a node is a member with its present data directory (its incarnation). */
+/** Whether a node is a cluster member with its present incarnation (the id of its data directory). */
 export const isMember = (
   membership: Membership,
   node: { readonly nodeId: string; readonly incarnation: string },
@@ -75,7 +75,7 @@ export const isMember = (
     ({ nodeId, incarnation }) => nodeId === node.nodeId && incarnation === node.incarnation,
   );
 
-/** Parses a membership from JSON; undefined if the text is not valid. Never throws. */
+/** Parses a cluster membership from JSON; undefined if the text is not valid. Never throws. */
 export function parseMembership(text: string): Membership | undefined {
   try {
     const value = JSON.parse(text) as Partial<Membership> | null;
@@ -97,13 +97,13 @@ const isMemberShaped = (member: Partial<Member> | null): boolean =>
   typeof member.priority === "number" &&
   typeof member.incarnation === "string";
 
-/** Limit of a membership's JSON text, in bytes: a node keeps it on one page of its `state` file, together with its vote. */
+/** Maximum size in bytes of a cluster membership as JSON: a node stores it on one page of its Raft `state` file, together with its vote. */
 const MEMBERSHIP_BYTES_MAX = 3800;
 const INCARNATION_CHARS = 32;
 
 /**
- * Whether nodes can save a membership, even after every member has an incarnation. Long host names and URLs can make it too
- * large.
+ * Whether a cluster membership fits into a node's Raft `state` file, even once every member has an incarnation id. Long
+ * host names and URLs can make it too large.
  */
 export function fitsStateFile(membership: Membership): boolean {
   const members = membership.members.map((member) => ({

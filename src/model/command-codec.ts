@@ -1,4 +1,4 @@
-// Commands as bytes: the instructions that log entries carry, and the items of saved state (deltas and bases). Every command
+// Commands as bytes: the instructions that log entries carry, and the items of saved state (snapshots, deltas). Every command
 // states a result that the leader has decided, not a request, so any node can apply, verify or skip it. Drawn in
 // docs/format.md.
 //
@@ -9,41 +9,41 @@ import { type ByteWriter, decodeText, encodeText, getU64, putU64, viewOf } from 
 import { type Membership, parseMembership } from "./cluster.ts";
 import { parseQueue, type QueueSettings } from "./queue.ts";
 
-/** Kinds of command. The numbers are part of the format; their order is the order of items in a delta or base. */
+/** Kinds of log command. The numbers are part of the file format, and define the order of items in a state snapshot or delta. */
 export const COMMAND = {
   settings: 1,
   topicCreated: 2,
   topicDeleted: 3,
   retentionSet: 4,
-  /** Only in saved state, never in log entries: the next offset of a partition. */
+  /** A command that states the next offset of a partition. It occurs only in saved state, never in log entries. */
   progressed: 5,
   floorRaised: 6,
   groupCommitted: 7,
-  /** The members of the cluster from this entry on. An entry with this command has no other. */
+  /** Sets the cluster membership from this log entry on. An entry with this command has no other command. */
   configured: 8,
   /**
-   * Offsets of a rocket partition up to which its leader may assign them. After a restart or a change of leader, new records
-   * begin above.
+   * Reserves the offsets that the leader may assign in a rocket (in-memory) partition. After a restart or a change of
+   * leader, new records begin above the reserved offsets.
    */
   rocketReserved: 9,
-  /** Creates a namespace of keys and assigns its id. */
+  /** Creates a namespace in the key-value store and assigns its id. */
   namespaceCreated: 10,
-  /** Tombstones of a namespace up to a `cas` expire: the `cas` of its new keys begins above it. */
+  /** Expires a namespace's tombstones up to a `cas` version. The `cas` of the namespace's new keys begins above that version. */
   namespaceFloor: 11,
   /** Sets a key to a value. `kv-codec.ts` decodes this command and `kvDeleted`. */
   kvPut: 12,
   kvDeleted: 13,
-  /** Records of one partition, whose bytes are in the entry's data. */
+  /** Describes a batch of records of one partition. The records themselves are in the data section of the log entry. */
   chunk: 16,
-  /** An idempotency key with the outcome of its request. */
+  /** Stores an idempotency key with the outcome of its request. */
   remembered: 17,
-  /** From this entry on, commands of a higher feature level may follow (`features.ts`). */
+  /** Raises the feature level (`features.ts`): from this log entry on, commands of that level may follow. */
   featureLevel: 18,
-  /** Deletes a group's committed offset in a partition. Needs feature level 1. */
+  /** Deletes a consumer group's committed offset in a partition. Needs feature level 1. */
   groupDeleted: 19,
   /**
-   * Sets a group's committed offset, to a lower one, too: older commits do not count. Of feature level 2. In deltas and bases
-   * it also stands for a group that was deleted and has committed again since.
+   * Sets a consumer group's committed offset, even to a lower one: older commits do not count. Needs feature level 2. In
+   * state snapshots and deltas it also stands for a group that was deleted and has committed again since.
    */
   groupReset: 20,
   /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. Needs feature level 2. */
@@ -56,15 +56,15 @@ export const COMMAND = {
   messageSettled: 28,
 } as const;
 
-/** Bytes of the header before each body. */
+/** Size in bytes of the header (kind and length) before the body of each log command. */
 export const COMMAND_HEADER_BYTES = 4;
 /** Size of the body of a `chunk` command, which describes a batch of records of one partition. */
 export const CHUNK_BODY_BYTES = 28;
-/** Bytes of a chunk's command, its header included. */
+/** Size in bytes of a `chunk` command, which describes a record batch, including its header. */
 export const CHUNK_COMMAND_BYTES = COMMAND_HEADER_BYTES + CHUNK_BODY_BYTES;
 /** Size of the fields before the idempotency key in the body of a `remembered` command. */
 const REMEMBERED_FIXED_BYTES = 40;
-/** Bytes of the bodies of `kvPut` and `kvDeleted` before their key. */
+/** Size of the fixed fields before the key in the bodies of the `kvPut` and `kvDeleted` commands. */
 export const KV_PUT_FIXED_BYTES = 24;
 export const KV_DELETED_FIXED_BYTES = 16;
 
@@ -79,7 +79,7 @@ export type ControlCommand =
       readonly idempotencyTtlMs: number;
       readonly idempotencyKeysMax: number;
     }
-  /** Creates a topic. For a topic that exists it states a higher number of partitions (feature level 1). */
+  /** Creates a topic. For an existing topic, raises its number of partitions (feature level 1). */
   | {
       readonly kind: "topicCreated";
       readonly topicId: number;
@@ -101,7 +101,7 @@ export type ControlCommand =
       readonly topicId: number;
       readonly partition: number;
       readonly nextOffset: number;
-      /** Stored bytes that the entries covered by this saved state added to the partition. */
+      /** Stored bytes that the log entries covered by this snapshot or delta added to the partition. */
       readonly bytesAdded: number;
     }
   | {
@@ -138,7 +138,7 @@ export type ControlCommand =
       readonly deadCount: number;
     };
 
-/** Appends one control command. */
+/** Encodes one control command, such as a topic's creation, and appends it to `writer`. */
 export function putCommand(writer: ByteWriter, command: ControlCommand): void {
   const at = writer.reserve(COMMAND_HEADER_BYTES);
   switch (command.kind) {
@@ -223,7 +223,7 @@ export function putCommand(writer: ByteWriter, command: ControlCommand): void {
 export const isMessage = (kind: number): boolean =>
   kind === COMMAND.messageHeld || kind === COMMAND.messageSettled;
 
-/** An idempotency key's outcome. Read and written in place. */
+/** The stored outcome of a request with an idempotency key. Read and written in place. */
 export interface Remembered {
   topicId: number;
   partition: number;
@@ -250,7 +250,7 @@ export const newRemembered = (): Remembered => ({
   detail: NO_DETAIL,
 });
 
-/** Appends an idempotency key with its outcome. */
+/** Appends a `remembered` command to `writer`: an idempotency key with the outcome of its request. */
 export function putRemembered(writer: ByteWriter, outcome: Remembered, key: Uint8Array): void {
   const at = writer.reserve(COMMAND_HEADER_BYTES);
   writer.u32(outcome.topicId).u16(outcome.partition).u16(0).u32(outcome.count);
@@ -266,7 +266,7 @@ export function finishCommand(writer: ByteWriter, at: number, kind: number): voi
   writer.patchU32(at, (kind | (length << 8)) >>> 0);
 }
 
-/** Writes a chunk's command at `at` into a buffer that has room for it. */
+/** Encodes a `chunk` command, which describes a record batch, at `at` of a buffer that has room for it. */
 export function putChunk(
   view: DataView,
   at: number,
@@ -287,14 +287,14 @@ export function putChunk(
 }
 
 /**
- * Iterates over commands in place, without an object per command. `next` returns false at the end, and when the bytes are
+ * Iterates over encoded log commands in place, without an object per command. `next` returns false at the end, and when the bytes are
  * not a valid command (`isBroken`). Fields of the body are read by the methods that belong to `kind`.
  */
 export class CommandCursor {
   bytes: Uint8Array = new Uint8Array(0);
   view: DataView = viewOf(this.bytes);
   kind = 0;
-  /** Where the command begins, its header included. */
+  /** Position in the buffer at which the current command begins, including its header. */
   start = 0;
   bodyStart = 0;
   bodyEnd = 0;
@@ -312,7 +312,7 @@ export class CommandCursor {
     return this;
   }
 
-  /** Steps to the next command. */
+  /** Moves the cursor to the next command. Returns false at the end, or at an invalid command. */
   next(): boolean {
     if (this.#next >= this.#end) return false;
     if (this.#next + COMMAND_HEADER_BYTES > this.#end) return this.#broken();
@@ -327,7 +327,7 @@ export class CommandCursor {
     return bytes >= bodyBytesMin(this.kind) ? true : this.#broken();
   }
 
-  /** The topic id, for command kinds that begin with one. For keys and queues, the id of the namespace or queue. */
+  /** The topic id of the current command, if its kind begins with one. For key and queue commands, the id of the namespace or queue. */
   get topicId(): number {
     return this.view.getUint32(this.bodyStart, true);
   }
@@ -353,12 +353,12 @@ export class CommandCursor {
     return this.view.getUint32(this.bodyStart + 24, true);
   }
 
-  /** The group's committed offset; -1 if it has committed none. */
+  /** The consumer group's committed offset in the current command; -1 if the group has committed none. */
   get committedOffset(): number {
     return getU64(this.view, this.bodyStart + 8);
   }
 
-  /** The hour of a group's last commit; 0: not known. */
+  /** The hour of a consumer group's last commit, as a wrapping 16-bit counter; 0 if it is not known. */
   get committedHour(): number {
     return this.view.getUint16(this.bodyStart + 6, true);
   }
@@ -367,7 +367,7 @@ export class CommandCursor {
     return this.bodyStart + 16;
   }
 
-  /** Fills `outcome` from a `remembered` command; its key is `bytes[rememberedKeyStart, rememberedKeyEnd)`. */
+  /** Fills `outcome` from a `remembered` command; its idempotency key is `bytes[rememberedKeyStart, rememberedKeyEnd)`. */
   remembered(outcome: Remembered): void {
     const at = this.bodyStart;
     outcome.topicId = this.view.getUint32(at, true);
@@ -389,7 +389,7 @@ export class CommandCursor {
     return this.bodyStart + REMEMBERED_FIXED_BYTES;
   }
 
-  /** The command as an object; undefined for kinds that are read in place and for unknown ones. */
+  /** Decodes the current command to an object; undefined for command kinds that are read in place, and for unknown kinds. */
   control(): ControlCommand | undefined {
     const { view, bodyStart: at } = this;
     switch (this.kind) {

@@ -1,6 +1,6 @@
 // Every reason for which a request can be refused: a closed list, shared by the code that decides and the HTTP API.
 
-/** The codes a client can see in `error`. `http/errors.ts` gives each a status, a message and a docs heading. */
+/** The error codes that a client can see in a response's `error` field. `http/errors.ts` gives each a status, a message and a docs heading. */
 export const ERROR_CODES = [
   "invalid_json",
   "missing_fields",
@@ -48,8 +48,8 @@ export const ERROR_CODES = [
 export type ErrorCode = (typeof ERROR_CODES)[number];
 
 /**
- * Why a request was refused: a code, a message if the default one of the code is not enough, and extra fields as they are
- * named in the JSON response.
+ * Why a request was refused: an error code, a message if the code's default message is not enough, and extra fields under
+ * their names in the JSON response.
  */
 export interface Refusal {
   readonly code: ErrorCode;
@@ -62,7 +62,7 @@ export interface Refusal {
   >;
 }
 
-/** Creates a refusal. The message names the thing, its value and the limit with its unit. */
+/** Creates the error value for a refused request. The message should name the object, its value, and the limit with its unit. */
 export const refuse = (code: ErrorCode, message?: string, fields?: Refusal["fields"]): Refusal => ({
   code,
   ...(message !== undefined && { message }),

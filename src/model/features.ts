@@ -3,17 +3,17 @@
 // higher level is written before. So a cluster can be upgraded node by node, and downgraded again until the last node is
 // upgraded.
 
-/** What each level adds. A feature may be used once the level in the log is at least its number. */
+/** The feature level that each feature needs. A feature may be used once the level in the log is at least its number. */
 export const FEATURE = {
-  /** A topic can be given more partitions: `topicCreated` for a topic that exists. */
+  /** Feature: adding partitions to a topic, by a `topicCreated` command for a topic that exists. */
   topicGrowth: 1,
-  /** Groups can be deleted, and expire: `groupDeleted`. */
+  /** Feature: consumer groups can be deleted, and can expire (the `groupDeleted` command). */
   groupDeletion: 1,
-  /** The committed offset of a group can go back: `groupReset`. */
+  /** Feature: the committed offset of a consumer group can move backwards (the `groupReset` command). */
   groupReset: 2,
-  /** Groups can be work queues: `queueSet` and the kinds after it. */
+  /** Feature: consumer groups can be work queues (`queueSet` and the command kinds after it). */
   queues: 2,
 } as const;
 
-/** The highest level that this program knows. Version 0.1.0 knows no levels, which counts as 0. */
+/** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
 export const FEATURE_LEVEL = 2;

@@ -1,10 +1,10 @@
-// The commands that state the committed offset of a consumer group, and the hour of a group's last commit.
+// Encodes the log commands that set a consumer group's committed offset, and the hour of the group's last commit.
 
 import type { ByteWriter } from "../lib/bytes.ts";
 import { COMMAND, COMMAND_HEADER_BYTES, finishCommand } from "./command-codec.ts";
 
 /**
- * Appends a group's committed offset. The group's name is UTF-8.
+ * Encodes the log command that commits a consumer group's offset. The group's name is UTF-8.
  * @param hour Time of the commit, from `hourOf`. Version 0.1.0 wrote 0.
  */
 export function putGroupCommitted(
@@ -21,8 +21,8 @@ export function putGroupCommitted(
 }
 
 /**
- * Appends a group's reset.
- * @param committedOffset Its committed offset from now on; -1: none, so that it reads from the first record on.
+ * Encodes the log command that resets a consumer group's offset.
+ * @param committedOffset The new committed offset; -1 for none, so that the group reads from the first record.
  * @param hour As for `putGroupCommitted`.
  */
 export function putGroupReset(
@@ -44,7 +44,7 @@ export function putGroupReset(
 /** Written to both 32-bit halves of an offset to mean "no offset". `getU64` reads the result as -1. */
 const NO_OFFSET_HALF = 0xff_ff_ff_ff;
 
-/** Appends the deletion of a group in one partition. */
+/** Encodes the log command that deletes a consumer group's committed offset in one partition. */
 export function putGroupDeleted(
   writer: ByteWriter,
   topicId: number,
@@ -56,16 +56,16 @@ export function putGroupDeleted(
   finishCommand(writer, at, COMMAND.groupDeleted);
 }
 
-/** Whether a kind of command states a group's offset in a partition. These kinds share one body format. */
+/** Whether a kind of log command concerns a consumer group's offset in a partition. These kinds share one body format. */
 export const isOfGroup = (kind: number): boolean =>
   kind === COMMAND.groupCommitted || kind === COMMAND.groupDeleted || kind === COMMAND.groupReset;
 
-/** The time of a group's last commit is stored with this precision. */
+/** The time of a consumer group's last commit is stored with this precision: one hour. */
 export const GROUP_HOUR_MS = 3_600_000;
-/** The stored hour wraps around after about seven years; 0 stands for none. */
+/** The hour counter of a consumer group's last commit wraps around after this many hours, about seven years. 0 stands for none. */
 const HOURS = 65_535;
 
-/** Converts a timestamp to the hour number that is stored with a group's commit. Hour numbers begin at 1. */
+/** Converts a timestamp to the hour number that is stored with a consumer group's commit. Hour numbers begin at 1. */
 export const hourOf = (timeMs: number): number => 1 + (Math.floor(timeMs / GROUP_HOUR_MS) % HOURS);
 
 /** Hours elapsed between two stored hour numbers (see `hourOf`), allowing for wraparound. */

@@ -1,4 +1,4 @@
-// Commands that change keys. Both kinds begin alike, and state the new state of the key:
+// The log commands of the key-value store. Puts and deletions begin with the same fields, and state the new state of the key:
 //
 //   kvPut      namespace u32 | key length u16 | zero u16 | cas u64 | deadline ms u64, 0: none | key | value
 //   kvDeleted  namespace u32 | key length u16 | isExpired u16 | cas u64 | key
@@ -13,20 +13,20 @@ import {
   KV_PUT_FIXED_BYTES,
 } from "./command-codec.ts";
 
-/** Bytes of a `kvPut` besides its key and value, its header included. */
+/** Size in bytes of a `kvPut` command without its key and value, including the command header. */
 export const KV_PUT_COMMAND_BYTES = COMMAND_HEADER_BYTES + KV_PUT_FIXED_BYTES;
-/** Bytes of a `kvDeleted` besides its key, its header included. */
+/** Size in bytes of a `kvDeleted` command without its key, including the command header. */
 export const KV_DELETED_COMMAND_BYTES = COMMAND_HEADER_BYTES + KV_DELETED_FIXED_BYTES;
 
-/** The key that a command changes, and its new `cas`. */
+/** The key that a key-value command changes, and the key's new `cas` version. */
 export interface KvChange {
   readonly namespaceId: number;
   readonly key: Uint8Array;
-  /** The `cas` of the key after this change. */
+  /** The key's compare-and-set version after this change. */
   readonly cas: number;
 }
 
-/** Appends a key with its value. @param deadlineMs When it expires, in log time; 0: never. */
+/** Encodes the log command that sets a key to a value. @param deadlineMs When the key expires, by the log's timestamps; 0: never. */
 export function putKvPut(
   writer: ByteWriter,
   change: KvChange,
@@ -39,7 +39,7 @@ export function putKvPut(
   finishCommand(writer, at, COMMAND.kvPut);
 }
 
-/** Appends the deletion of a key. */
+/** Encodes the log command that deletes a key from the key-value store. */
 export function putKvDeleted(writer: ByteWriter, change: KvChange, isExpired: boolean): void {
   const at = writer.reserve(COMMAND_HEADER_BYTES);
   writer
@@ -51,7 +51,7 @@ export function putKvDeleted(writer: ByteWriter, change: KvChange, isExpired: bo
   finishCommand(writer, at, COMMAND.kvDeleted);
 }
 
-/** Reads a change of a key in place, without copying. */
+/** Decodes a key-value command (put or deletion) in place, without copying. */
 export class KvReader {
   bytes: Uint8Array = new Uint8Array(0);
   namespaceId = 0;
@@ -61,11 +61,11 @@ export class KvReader {
   isExpired = false;
   keyStart = 0;
   keyEnd = 0;
-  /** Position of the value. Only a put has one. */
+  /** Position of the key's value in the buffer. Only a put command has a value. */
   valueStart = 0;
   valueEnd = 0;
 
-  /** Reads the command that `cursor` is at. False: it is of another kind, or not valid. */
+  /** Decodes the key-value command at `cursor`. Returns false if the command is of another kind, or not valid. */
   read(cursor: CommandCursor): boolean {
     const { kind, view, bodyStart, bodyEnd } = cursor;
     this.isPut = kind === COMMAND.kvPut;
@@ -90,5 +90,5 @@ export function kvKeyOf(cursor: CommandCursor): Uint8Array {
   return cursor.bytes.subarray(start, start + cursor.view.getUint16(cursor.bodyStart + 4, true));
 }
 
-/** The `cas` in a `kvPut` or `kvDeleted` command. */
+/** The key's compare-and-set version in a `kvPut` or `kvDeleted` command. */
 export const kvCasOf = (cursor: CommandCursor): number => getU64(cursor.view, cursor.bodyStart + 8);

@@ -1,24 +1,24 @@
-// Requests to change keys, as the HTTP API passes them on: only numbers and bytes.
+// Write requests for the key-value store, as the HTTP API passes them to the broker: only numbers and bytes.
 
 import type { Ack } from "./produce.ts";
 
-/** A change of one key. The receiver reads it at once and keeps no reference to it. */
+/** A request to change one key of the key-value store. The receiver reads the request at once and keeps no reference to it. */
 export interface KvWrite {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** The new value. Undefined: delete the key. */
+  /** The key's new value; undefined to delete the key. */
   readonly value: Uint8Array | undefined;
-  /** The `cas` that the key must have: 0 if it must have no value, -1 for any. */
+  /** The compare-and-set version that the key must have: 0 if it must have no value, -1 for any version. */
   readonly expectedCas: number;
   /** For a put: milliseconds until the key expires; 0: never. */
   readonly ttlMs: number;
-  /** Gives the key another deadline, and leaves its value and `cas` as they are. */
+  /** If true, the write only renews the key's expiry time, and keeps its value and `cas` version. */
   readonly isRenewal?: boolean;
   readonly idempotencyKey: Uint8Array | undefined;
   readonly ack: Ack;
 }
 
-/** Limit of a key in bytes. Keys appear in URLs, and every step of a search compares one. */
+/** Maximum size in bytes of a key in the key-value store. Keys appear in URLs, and every step of a lookup compares a key. */
 export const KV_KEY_BYTES_MAX = 1024;
-/** Limit of a key's time to live in milliseconds, 31,000 years: larger deadlines would not be exact. */
+/** Maximum time to live of a key in milliseconds, 31,000 years: later expiry times would not be exact numbers. */
 export const KV_TTL_MS_MAX = 1e15;

@@ -14,9 +14,9 @@ import type { HeldMessage } from "./queue.ts";
 
 /** Value of the `pause` field (milliseconds from the end of a lease to the next attempt) for a message without a lease. */
 export const NOT_LEASED = 0xff_ff_ff_ff;
-/** The largest pause between two attempts that the format can express, about 49 days. */
+/** The longest backoff between two delivery attempts of a queue message that the format can express, about 49 days. */
 export const PAUSE_MS_MAX = NOT_LEASED - 1;
-/** Flag of `messageHeld`: the queue sees the message for the first time. */
+/** Flag of the `messageHeld` command: the work queue sees the message for the first time. */
 const IS_NEW = 1;
 
 const HELD_BODY_BYTES = 40;
@@ -26,17 +26,17 @@ export const MESSAGE_HELD_BYTES = COMMAND_HEADER_BYTES + HELD_BODY_BYTES;
 export const MESSAGE_SETTLED_BYTES = COMMAND_HEADER_BYTES + SETTLED_BODY_BYTES;
 export const QUEUE_ADVANCED_BYTES = COMMAND_HEADER_BYTES + 24;
 
-/** Why a message is settled. */
+/** The reasons for which a work queue has finished with (settled) a message. */
 export const SETTLED = {
-  /** A worker acknowledged the message. */
+  /** A worker acknowledged the queue message. */
   done: 0,
-  /** The message failed for good: it was dead-lettered or dropped. */
+  /** The queue message failed for good: it was dead-lettered or dropped. */
   dead: 1,
-  /** The message's record was deleted. */
+  /** The queue message's record was deleted from its topic. */
   lost: 2,
 } as const;
 
-/** Appends the new state of a message. @param isNew Whether the queue sees it for the first time. */
+/** Encodes the log command with the new state of a queue message. @param isNew Whether the queue sees the message for the first time. */
 export function putMessageHeld(
   writer: ByteWriter,
   queueId: number,
@@ -55,7 +55,7 @@ export function putMessageHeld(
   finishCommand(writer, at, COMMAND.messageHeld);
 }
 
-/** Appends a `messageSettled` command. @param how One of `SETTLED`. */
+/** Encodes the log command that settles a queue message (`messageSettled`). @param how The reason: one of `SETTLED`. */
 export function putMessageSettled(
   writer: ByteWriter,
   queueId: number,
@@ -68,7 +68,7 @@ export function putMessageSettled(
   finishCommand(writer, at, COMMAND.messageSettled);
 }
 
-/** The message of a `messageHeld` command. */
+/** Decodes the state of a leased or deferred queue message from a `messageHeld` command. */
 export function heldMessageOf(command: CommandCursor): HeldMessage {
   const { view, bodyStart: at } = command;
   const readyMs = getU64(view, at + 16);
@@ -84,14 +84,14 @@ export function heldMessageOf(command: CommandCursor): HeldMessage {
   };
 }
 
-/** Whether a `messageHeld` command is the first one for its message. */
+/** Whether a `messageHeld` command is the first command about its work queue message. */
 export const isNewMessage = ({ view, bodyStart }: CommandCursor): boolean =>
   (view.getUint32(bodyStart + 36, true) & IS_NEW) !== 0;
 
-/** The offset in a `messageHeld` or `messageSettled` command. */
+/** The offset of the queue message in a `messageHeld` or `messageSettled` command. */
 export const messageOffsetOf = ({ view, bodyStart }: CommandCursor): number =>
   getU64(view, bodyStart + 8);
 
-/** The lease that a `messageSettled` command names. */
+/** The tag (id) of the lease in a `messageSettled` command. */
 export const settledTagOf = ({ view, bodyStart }: CommandCursor): number =>
   view.getUint32(bodyStart + 16, true);

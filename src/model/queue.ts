@@ -1,14 +1,14 @@
 // Work queues: consumer groups that hand out the messages of a topic one by one.
 
-/** How a queue hands out messages. Stored in the log as JSON. */
+/** How a work queue delivers messages to workers. Stored in the log as JSON. */
 export interface QueueSettings {
-  /** Default duration of a lease in milliseconds, used when a worker does not ask for another one. */
+  /** Default duration of a message's lease in milliseconds, used when a worker does not ask for a duration. */
   readonly leaseMs: number;
   /** A message that was delivered this many times without an acknowledgement is dead-lettered or dropped. */
   readonly attemptsMax: number;
-  /** Milliseconds from a failed attempt to the next, by attempt. The last value holds for all further attempts. */
+  /** Milliseconds from each failed delivery attempt of a message to the next attempt. The last value holds for all further attempts. */
   readonly backoffMs: readonly number[];
-  /** A message is not handed out while an earlier one with the same key and partition is unsettled. */
+  /** If true, the queue delivers no message while an earlier message with the same key and partition is unsettled. */
   readonly isOrderedByKey: boolean;
   /** The dead-letter topic, which gets the messages that failed for good; empty: such messages are dropped. */
   readonly deadLetter: string;
@@ -20,23 +20,23 @@ export interface HeldMessage {
   readonly offset: number;
   /** Number of times that the message was delivered to a worker. */
   readonly attempts: number;
-  /** From this time on, a worker can lease the message. */
+  /** The time from which a worker can lease the queue message. */
   readonly readyMs: number;
   /** When the message's lease expires; 0: the message is not leased. */
   readonly leasedUntilMs: number;
   /** Identifies the message's latest lease: the low 32 bits of the index of the log entry that granted it. */
   readonly tag: number;
-  /** Hash of the record's key, in a queue that is ordered by key; 0: no key. */
+  /** Hash of the record's key, in a work queue that is ordered by key; 0 if there is no key. */
   readonly keyHash: number;
 }
 
-/** A queue as the log stores it. */
+/** The definition of a work queue, as the log stores it. */
 interface StoredQueue {
   readonly group: string;
   readonly settings: QueueSettings;
 }
 
-/** Parses what the log stores of a queue; undefined when the text is damaged. */
+/** Parses the JSON definition of a work queue from the log; undefined when the text is damaged. */
 export function parseQueue(text: string): StoredQueue | undefined {
   try {
     const { group, settings } = JSON.parse(text) as StoredQueue;
@@ -53,8 +53,8 @@ export function parseQueue(text: string): StoredQueue | undefined {
 }
 
 /**
- * Names of the record headers that delay a record in work queues: milliseconds from its append, or a time in epoch ms. A delay
- * stays the same when a request is repeated, unlike the time that it leads to.
+ * Names of the record headers that delay a record's delivery in work queues: milliseconds from its append, or a time in
+ * epoch ms. A relative delay stays the same when a request is retried, unlike the resulting time.
  */
 export const DELAY_HEADER = "delay-ms";
 export const NOT_BEFORE_HEADER = "not-before-ms";
@@ -62,35 +62,35 @@ export const NOT_BEFORE_HEADER = "not-before-ms";
 /** Maximum length of the failure reason of a dead-lettered message. Longer reasons are truncated. */
 export const REASON_CHARS_MAX = 1000;
 
-/** A message that is leased to a worker. */
+/** A work queue message that is leased to a worker. */
 export interface LeasedMessage {
   readonly partition: number;
   readonly offset: number;
   /** Number of times that the message was delivered, including this delivery. */
   readonly attempt: number;
-  /** Identifies the lease; a worker returns it when it settles the message. */
+  /** Identifies the lease on a queue message. The worker sends it back when it acknowledges or otherwise settles the message. */
   readonly lease: string;
   readonly leasedUntilMs: number;
 }
 
 /** What a worker asks the queue to do with a leased message. */
 export type Settlement =
-  /** The worker has processed the message. */
+  /** Acknowledgement: the worker has processed the queue message. */
   | { readonly kind: "ack"; readonly lease: string }
-  /** The attempt has failed. Without an explicit delay, the next attempt follows the queue's backoff settings. */
+  /** The worker failed to process the queue message. Without an explicit delay, the next attempt follows the queue's backoff settings. */
   | {
       readonly kind: "retry";
       readonly lease: string;
       readonly delayMs: number | undefined;
       readonly reason: string;
     }
-  /** Another worker should get the message now. This does not count as an attempt. */
+  /** The worker releases the queue message, so that another worker gets it now. This does not count as a delivery attempt. */
   | { readonly kind: "release"; readonly lease: string }
-  /** The message can never be processed. */
+  /** The worker rejects the queue message, because it can never be processed. */
   | { readonly kind: "reject"; readonly lease: string; readonly reason: string }
-  /** The worker extends its lease. The new duration counts from now. */
+  /** The worker extends its lease on the queue message. The new duration counts from now. */
   | { readonly kind: "extend"; readonly lease: string; readonly leaseMs: number | undefined };
 
-/** The result of settling a message. `expired`: the worker no longer holds the lease, and nothing was changed. */
+/** The result of settling a queue message. `expired`: the worker no longer holds the lease, and nothing was changed. */
 export type SettlementOutcome =
   "acked" | "retried" | "released" | "rejected" | "extended" | "expired";

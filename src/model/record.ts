@@ -9,12 +9,12 @@ import { sameBytes } from "../lib/bytes.ts";
 
 /** Flag: the record has a timestamp delta, in milliseconds from the timestamp of its chunk (batch). */
 export const RECORD_HAS_DELTA = 1;
-/** The record carries a key. */
+/** Flag in an encoded record: the record has a key. */
 export const RECORD_HAS_KEY = 2;
-/** The record carries headers. */
+/** Flag in an encoded record: the record has headers. */
 export const RECORD_HAS_HEADERS = 4;
 
-/** Most bytes a varint of this format takes: lengths stay below 2^31, time deltas below 2^42. */
+/** Maximum size in bytes of a varint in a record: lengths stay below 2^31, timestamp deltas below 2^42. */
 export const VARINT_BYTES_MAX = 6;
 
 /** Bytes that `value` takes as a varint. */
@@ -24,7 +24,7 @@ export function varintSize(value: number): number {
   return size;
 }
 
-/** Writes `value` (0 to 2^42) at `at`; returns the position after it. */
+/** Writes `value` (0 to 2^42) as a varint at `at`; returns the position after it. */
 export function putVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = value;
   let position = at;
@@ -36,7 +36,7 @@ export function putVarint(bytes: Uint8Array, at: number, value: number): number 
   return position;
 }
 
-/** Bytes that one record takes, without a timestamp delta. */
+/** Encoded size in bytes of one record without a timestamp delta. */
 export function recordSize(keyBytes: number, headersBytes: number, valueBytes: number): number {
   return (
     1 +
@@ -86,13 +86,14 @@ export interface RecordSlice {
   /** Offset of the first record in the slice. It may be lower than the offset that was asked for. */
   readonly baseOffset: number;
   readonly count: number;
-  /** Time of the append. Each record stores its own time as a difference from it. */
+  /** The time at which the record batch was appended. Each record stores its own time as a difference from this time. */
   readonly timestampMs: number;
 }
 
 /**
- * Iterates over records in place, without an object per record. The bytes come from a chunk with a valid checksum, and still
- * every length is checked: `next` returns false at the end, and when the bytes are not a valid record (`isBroken`).
+ * Iterates over encoded records in place, without an object per record. The bytes come from a batch with a valid checksum,
+ * and still every length is checked: `next` returns false at the end, and when the bytes are not a valid record
+ * (`isBroken`).
  */
 export class RecordCursor {
   bytes: Uint8Array = new Uint8Array(0);
@@ -100,10 +101,10 @@ export class RecordCursor {
   position = 0;
   /** The record's timestamp, as milliseconds after the timestamp of its chunk (batch). */
   timestampDelta = 0;
-  /** Position of the key; -1 when the record has none. */
+  /** Position of the current record's key in the buffer; -1 when the record has no key. */
   keyStart = -1;
   keyEnd = -1;
-  /** Position of the headers; -1 when the record has none. */
+  /** Position of the current record's headers in the buffer; -1 when the record has none. */
   headersStart = -1;
   headersEnd = -1;
   valueStart = 0;
@@ -119,7 +120,7 @@ export class RecordCursor {
     return this;
   }
 
-  /** Steps to the next record. */
+  /** Moves the cursor to the next record. Returns false at the end, or at an invalid record. */
   next(): boolean {
     if (this.position >= this.end) return false;
     const flags = this.bytes[this.position++] as number;
@@ -185,7 +186,7 @@ export function encodeHeaders(pairs: readonly (readonly [string, string])[]): Ui
   return bytes;
 }
 
-/** Decodes what `encodeHeaders` encoded. Stops at the first incomplete pair. */
+/** Decodes a record's headers into pairs of name and value. Stops at the first incomplete pair. */
 export function decodeHeaders(bytes: Uint8Array, start: number, end: number): [string, string][] {
   const decoder = new TextDecoder();
   const pairs: [string, string][] = [];
@@ -213,8 +214,9 @@ export function decodeHeaders(bytes: Uint8Array, start: number, end: number): [s
 }
 
 /**
- * The value of a header that is a whole number, without decoding the others; undefined when there is no such header, or its value
- * is another text. @param name The name in ASCII.
+ * Reads one record header as a whole number, without decoding the other headers. Returns undefined if there is no such
+ * header, or its value is not a whole number.
+ * @param name The header's name in ASCII.
  */
 export function numberHeader(
   bytes: Uint8Array,
@@ -238,7 +240,7 @@ export function numberHeader(
   return undefined;
 }
 
-/** The number in ASCII digits; undefined when there is anything else, or it is too large. */
+/** Parses a whole number from ASCII digits; undefined if there is any other character, or the number is too large. */
 function wholeNumber(bytes: Uint8Array, start: number, end: number): number | undefined {
   let value = 0;
   for (let at = start; at < end; at++) {

@@ -1,14 +1,14 @@
-// A transaction, as the HTTP API passes it on: conditions and changes. Either all changes are made, in one entry, or none.
+// A transaction, as the HTTP API passes it to the broker: conditions and changes. Either all changes are made, in one log entry, or none.
 
 import type { Ack } from "./produce.ts";
 
-/** A condition that must hold before anything is changed. */
+/** A precondition of a transaction, which must hold before anything is changed. */
 export type Expectation =
   | {
       readonly kind: "key";
       readonly namespace: string;
       readonly key: Uint8Array;
-      /** The `cas` that the key must have; 0: it must have no value. */
+      /** The compare-and-set version that the key must have for the transaction to apply; 0 if it must have no value. */
       readonly cas: number;
     }
   | {
@@ -16,11 +16,11 @@ export type Expectation =
       readonly topic: string;
       readonly group: string;
       readonly partition: number;
-      /** The offset that the group must have committed; -1: none. */
+      /** The offset that the consumer group must have committed for the transaction to apply; -1 for no committed offset. */
       readonly committedOffset: number;
     };
 
-/** A record to write. */
+/** A record that a transaction writes to a topic. */
 export interface TransactionRecord {
   readonly topic: string;
   /** The target partition. -1: chosen by the record's key if there is one, else records are spread evenly. */
@@ -31,7 +31,7 @@ export interface TransactionRecord {
   readonly value: Uint8Array;
 }
 
-/** An offset that a group commits. */
+/** A consumer group's offset that a transaction commits. */
 export interface TransactionCommit {
   readonly topic: string;
   readonly group: string;
@@ -46,16 +46,16 @@ export interface TransactionAck {
   readonly lease: string;
 }
 
-/** A key to change. */
+/** A key of the key-value store that a transaction sets or deletes. */
 export interface TransactionKey {
   readonly namespace: string;
   readonly key: Uint8Array;
-  /** The new value. Undefined: delete the key. */
+  /** The key's new value; undefined to delete the key. */
   readonly value: Uint8Array | undefined;
   readonly ttlMs: number;
 }
 
-/** A whole transaction. */
+/** A transaction: preconditions, and the changes that are applied atomically if all of them hold. */
 export interface Transaction {
   readonly idempotencyKey: Uint8Array | undefined;
   readonly expect: readonly Expectation[];
@@ -71,9 +71,9 @@ export interface TransactionOutcome {
   /** Index of the transaction's log entry. */
   readonly raftIndex: number;
   readonly produced: readonly { readonly partition: number; readonly offset: number }[];
-  /** The new `cas` of each key; 0: there was nothing to delete. */
+  /** The new compare-and-set version of each key that the transaction changed; 0 if there was nothing to delete. */
   readonly cas: readonly number[];
 }
 
-/** Limit of the parts of one transaction: the leader checks all of them in one turn of the event loop. */
+/** Maximum number of parts of one transaction: the leader checks all of them in one turn of the event loop. */
 export const TRANSACTION_PARTS_MAX = 1000;

@@ -26,13 +26,13 @@ export interface NodeTuning extends Tuning {
 
 /** The cluster settings of a node. */
 interface NodeClusterOptions extends ClusterOptions {
-  /** Nodes that found the cluster together, this one included. */
+  /** The nodes that form the new cluster together, including this node. */
   readonly founders: readonly ListedNode[];
-  /** Whether this node founds the cluster. If no founder is configured, the node with the highest priority is the founder. */
+  /** Whether this node bootstraps the cluster. If no node is configured to do so, the node with the highest priority does. */
   readonly isBootstrap: boolean;
 }
 
-/** A replica that has recovered its log, and the broker that answers for it. */
+/** A replica that has recovered its log, and the broker that handles client requests on it. */
 export interface LiveNode {
   readonly replica: Replica;
   readonly broker: Broker;
@@ -42,21 +42,21 @@ export interface LiveNode {
 export interface NodeOptions
   extends Omit<ReplicaOptions, "identity" | "joining" | "cluster" | "tuning"> {
   readonly nodeId: string;
-  /** Settings of the cluster. Undefined: this is a single node. */
+  /** The node's cluster settings; undefined for a single node. */
   readonly cluster?: NodeClusterOptions | undefined;
   readonly tuning?: NodeTuning;
   readonly brokerLimits: BrokerOptions[1];
   readonly rocketLimits?: BrokerOptions[2] | undefined;
-  /** Called when a snapshot has replaced the log files. The next turn opens them, and blocks while it does. */
+  /** Called when a snapshot has replaced the log files. The node's next `turn` opens the new files, and blocks while it does. */
   readonly onReplaced?: () => void;
-  /** Called when the log is recovered: at the start, and each time that its files were replaced. */
+  /** Called when the node has recovered its log: at startup, and each time that a snapshot has replaced the log files. */
   readonly onLive?: (live: LiveNode) => void;
 }
 
-/** One node, from the start of its process to the end. */
+/** One Ayder node, from the start of its process to its shutdown. */
 export class Node {
   readonly #options: NodeOptions;
-  /** The search for a cluster; undefined once the node belongs to one. */
+  /** The procedure that forms or joins a cluster; undefined once the node belongs to a cluster. */
   #forming: Forming | undefined;
   #live: LiveNode | undefined;
   /** The replica whose log files were replaced by a snapshot; undefined once the new files are open. */
@@ -72,7 +72,7 @@ export class Node {
     return this.#live;
   }
 
-  /** Whether the caller must run `turn` by itself, because the node looks for its cluster or has to open replaced files. */
+  /** Whether the caller must poll `turn`, because the node still looks for its cluster or has to open the files of a new snapshot. */
   get isOpening(): boolean {
     return this.#forming !== undefined || this.#replaced !== undefined;
   }
@@ -167,28 +167,28 @@ export class Node {
     this.#open(forming.joining);
   }
 
-  /** Recovers the log from the files that have replaced it. */
+  /** Recovers the log from the snapshot files that have replaced the old log files. */
   #reopen(replaced: Replica): void {
-    // The next start of the process opens the new files.
+    // The node is shutting down: leave it to the next start to open the snapshot's files.
     if (this.#isStopping) return;
     this.#replaced = undefined;
     replaced.log.close();
     this.#open(undefined);
   }
 
-  /** Refuses new requests. Further turns finish the writes in flight; `isIdle` tells when they are finished. */
+  /** Begins the node's shutdown: refuses new requests. Further calls of `turn` finish the writes in flight; `isIdle` tells when. */
   stop(): void {
     this.#isStopping = true;
     this.#live?.replica.stop();
   }
 
-  /** Whether no write is in flight. */
+  /** Whether the node has no write in flight. */
   get isIdle(): boolean {
     return this.#live?.replica.isIdle ?? true;
   }
 }
 
-/** Whether a start failed because data is damaged or missing. */
+/** Whether an error at startup means that the node's data is damaged or missing. */
 const isDataLoss = (error: unknown): error is FatalError =>
   error instanceof FatalError &&
   (error.reason === "log_corrupt" || error.reason === "data_unusable");

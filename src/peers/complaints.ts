@@ -3,7 +3,7 @@
 import type { Logger } from "../lib/logger.ts";
 
 const QUIET_MS = 60_000;
-/** Number of different warnings that are remembered; the oldest is dropped first. */
+/** Maximum number of different warnings whose repetitions are counted; the oldest is dropped first. */
 const KEYS_MAX = 256;
 
 /** Logs warnings, each kind at most once a minute. */
@@ -16,8 +16,8 @@ export class Complaints {
   }
 
   /**
-   * Logs a warning, or only counts it.
-   * @param about Together with the event, the kind of the warning: a peer, a reason.
+   * Logs a warning, or only counts it if the same kind was logged within the last minute.
+   * @param about What the warning is about, such as a peer or a reason. With the event, it defines the kind of warning.
    */
   warn(
     event: string,

@@ -1,4 +1,4 @@
-// The handshake: two state machines without sockets or clocks.
+// The handshake on a peer connection: two state machines without sockets or clocks.
 //
 //   dialler                                listener
 //   hello(me, you, nonce)      ──►         a known node, of the same cluster, with a common version?
@@ -14,10 +14,10 @@ import type { PeerHello } from "../replica/mod.ts";
 import { bodyOf, encodeWord, type Hello, type VersionRange, type Word } from "./hello.ts";
 import type { ClusterKey, SessionKeys, Side } from "./keys.ts";
 
-/** Versions of the protocol that this build supports. */
+/** Versions of the peer protocol that this build supports. */
 export const VERSIONS: VersionRange = { minimum: 1, maximum: 1 };
 
-/** Reasons for which a connection is refused. */
+/** Reasons for which a peer connection is refused. */
 export const REFUSAL_REASONS = [
   "malformed",
   "other_version",
@@ -39,36 +39,36 @@ export interface HandshakeInput {
   readonly me: PeerHello;
   readonly versions: VersionRange;
   readonly nonce: Uint8Array;
-  /** The shared key of the cluster; undefined with TLS. */
+  /** The cluster's shared secret key, with which peers authenticate each other; undefined with TLS. */
   readonly key: ClusterKey | undefined;
-  /** The names in the other side's certificate; undefined without TLS. */
+  /** The names in the peer's TLS certificate; undefined without TLS. */
   readonly names: readonly string[] | undefined;
-  /** For the dialler: whether this is the node that it has dialled. For the listener: whether this node is a known peer. */
+  /** Checks a peer's node id. On the connecting node: whether it is the node that was dialled. On the accepting node: whether it is a known peer. */
   readonly isExpected: (nodeId: string) => boolean;
 }
 
-/** What to do after a handshake message was received. */
+/** What a node must do after it has received a handshake message from a peer. */
 export type HandshakeStep =
   | { readonly kind: "reply"; readonly bytes: Uint8Array }
   | {
       readonly kind: "done";
       readonly bytes: Uint8Array | undefined;
       readonly peer: PeerHello;
-      /** The keys of this connection; undefined with TLS. */
+      /** The HMAC keys for the frames of this peer connection; undefined with TLS. */
       readonly session: SessionKeys | undefined;
     }
   | {
       readonly kind: "refused";
       readonly reason: RefusalReason;
-      /** Node id that the other side has claimed, without a proof. */
+      /** The node id that the peer has claimed, but not proved. */
       readonly peer: string | undefined;
-      /** Message that tells the other side the reason; undefined when it was the other side that refused. */
+      /** The encoded message that tells the peer why it is refused; undefined when it was the peer that refused. */
       readonly bytes: Uint8Array | undefined;
     };
 
 const NO_PROOF = new Uint8Array(0);
 
-/** The handshake of the node that opened the connection. */
+/** The handshake state machine of the node that opened a peer connection. */
 export class DiallerHandshake {
   readonly #input: HandshakeInput;
   readonly #hello: Uint8Array;
@@ -86,7 +86,7 @@ export class DiallerHandshake {
     return this.#hello;
   }
 
-  /** Handles a message of the listener. */
+  /** Handles a handshake message from the node that accepted the connection. */
   receive(word: Word, body: Uint8Array): HandshakeStep {
     const { key } = this.#input;
     if (word.kind === "refuse") return refusedByOther(word.reason, this.#peer?.nodeId);
@@ -111,7 +111,7 @@ export class DiallerHandshake {
   }
 }
 
-/** The handshake of the node that accepted the connection. */
+/** The handshake state machine of the node that accepted a peer connection. */
 export class ListenerHandshake {
   readonly #input: HandshakeInput;
   #peer: Hello | undefined;
@@ -121,7 +121,7 @@ export class ListenerHandshake {
     this.#input = input;
   }
 
-  /** Handles a message of the dialler. */
+  /** Handles a handshake message from the node that opened the connection. */
   receive(word: Word, body: Uint8Array): HandshakeStep {
     const { me } = this.#input;
     if (word.kind === "refuse") return refusedByOther(word.reason, this.#peer?.nodeId);
@@ -137,7 +137,7 @@ export class ListenerHandshake {
       return { kind: "reply", bytes: mine };
     }
     if (word.kind !== "proof") return refuse("malformed", this.#peer.nodeId);
-    // During a secret rotation the dialler may use either secret. The reply uses the same secret as the dialler.
+    // While the cluster secret is rotated, the connecting node may use the old or the new secret. The reply uses the same secret.
     const key = this.#input.key?.keyOf(word.proof, "dialler", this.#transcript);
     if (!isProven(word.proof, key ?? this.#input.key, "dialler", this.#transcript))
       return refuse("wrong_secret", this.#peer.nodeId);
@@ -167,7 +167,7 @@ function refusedByOther(reason: string, peer: string | undefined): HandshakeStep
   return { kind: "refused", reason: known, peer, bytes: undefined };
 }
 
-/** Reason to refuse the other side because of its hello; undefined when there is none. */
+/** Checks a peer's first handshake message (hello). Returns the reason to refuse the peer; undefined when there is none. */
 function objectionTo(
   hello: Hello,
   input: HandshakeInput,
@@ -178,7 +178,7 @@ function objectionTo(
     return "other_version";
   if (!input.isExpected(hello.nodeId)) return whenUnexpected;
   if (input.names !== undefined && !input.names.includes(hello.nodeId)) return "wrong_certificate";
-  // A node without a cluster may connect to every node of its list: that is how clusters are formed and joined.
+  // A node without a cluster may connect to every node of its configured list: that is how clusters are formed and joined.
   const isOther =
     hello.clusterId !== "" && input.me.clusterId !== "" && hello.clusterId !== input.me.clusterId;
   return isOther ? "other_cluster" : undefined;
@@ -199,9 +199,9 @@ const helloOf = (input: HandshakeInput, to: string): Uint8Array =>
     hello: { ...input.me, versions: input.versions, to, nonce: input.nonce },
   });
 
-/** A hash over the ids, incarnations, cluster ids, addresses, versions and nonces of both sides. */
+/** The handshake transcript: a hash over the node ids, incarnations, cluster ids, addresses, versions and nonces of both nodes. */
 const transcriptOf = (dialler: Uint8Array, listener: Uint8Array): Uint8Array =>
-  // Both bodies are hashed separately: later versions may append fields, and the end of the first body would then be ambiguous.
+  // The two hello messages are hashed separately: later versions may append fields, and the end of the first would then be ambiguous.
   createHash("sha256")
     .update(createHash("sha256").update(dialler).digest())
     .update(createHash("sha256").update(listener).digest())

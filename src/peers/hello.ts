@@ -1,4 +1,4 @@
-// Messages of the handshake, and their bytes:
+// The handshake messages of a peer connection, and their encoding:
 //
 //      0  magic   "ayder/1" and a line feed: another number is an incompatible protocol
 //      8  length  bytes of the body, up to 4 KiB
@@ -12,7 +12,7 @@ import type { PeerHello } from "../replica/mod.ts";
 const MAGIC = encodeText("ayder/1\n");
 const HEADER_BYTES = 16;
 const BODY_BYTES_MAX = 4096;
-/** Random bytes that each side adds to the handshake, so that no two handshakes are the same. */
+/** Number of random bytes that each node adds to a peer handshake, so that no two handshakes are the same. */
 export const NONCE_BYTES = 32;
 
 const NODE_ID = /^[A-Za-z0-9._-]{1,120}$/;
@@ -20,7 +20,7 @@ const ID = /^[0-9A-Za-z-]{0,64}$/;
 const LEVEL = /^\d{1,6}$/;
 const INDEX = /^\d{0,15}$/;
 const VERSION = /^[\x21-\x7e]{0,40}$/;
-// The URL becomes part of a reply header: no line ends, no spaces.
+// A peer's HTTP URL becomes part of an HTTP response header, so it must contain no line ends and no spaces.
 const URL = /^(https?:\/\/[\x21-\x7e]{1,500})?$/;
 
 /**
@@ -32,15 +32,15 @@ export interface VersionRange {
   readonly maximum: number;
 }
 
-/** The first message of each side. */
+/** The handshake message that each of two nodes sends first on a peer connection. */
 export interface Hello extends PeerHello {
   readonly versions: VersionRange;
-  /** Id of the node that the dialler wants to reach; in the listener's hello, id of the dialler. */
+  /** Id of the node to which this hello is addressed: the node that was dialled or, in the reply, the node that dialled. */
   readonly to: string;
   readonly nonce: Uint8Array;
 }
 
-/** One message of the handshake. */
+/** One message of the handshake on a peer connection. */
 export type Word =
   | { readonly kind: "hello"; readonly hello: Hello }
   | { readonly kind: "proof"; readonly proof: Uint8Array }
@@ -49,7 +49,7 @@ export type Word =
 
 const KINDS = ["hello", "proof", "accept", "refuse"] as const;
 
-/** Encodes a message. */
+/** Encodes a handshake message for a peer. */
 export function encodeWord(word: Word): Uint8Array {
   const body = new ByteWriter();
   body.u8(KINDS.indexOf(word.kind) + 1);
@@ -86,11 +86,11 @@ function putText(writer: ByteWriter, text: string): void {
   writer.u16(bytes.length).raw(bytes);
 }
 
-/** Collects received bytes, and decodes one message at a time. */
+/** Buffers the bytes received from a peer, and decodes one handshake message at a time. */
 export class WordReader {
   #bytes = new Uint8Array(0);
 
-  /** Adds received bytes. False: they are not part of a handshake. */
+  /** Adds bytes received from a peer. Returns false if they cannot be part of a handshake. */
   receive(chunk: Uint8Array): boolean {
     const joined = new Uint8Array(this.#bytes.length + chunk.length);
     joined.set(this.#bytes);
@@ -101,7 +101,7 @@ export class WordReader {
     return joined.length < HEADER_BYTES || viewOf(joined).getUint32(8, true) <= BODY_BYTES_MAX;
   }
 
-  /** The next complete message with its body; undefined when more bytes are needed, `malformed` when it is not valid. */
+  /** Returns the next complete handshake message with its body; undefined when more bytes are needed, `malformed` when it is not valid. */
   next(): { readonly word: Word; readonly body: Uint8Array } | "malformed" | undefined {
     const bytes = this.#bytes;
     if (bytes.length < HEADER_BYTES) return undefined;
@@ -116,13 +116,13 @@ export class WordReader {
     return word === undefined ? "malformed" : { word, body };
   }
 
-  /** Bytes that were received after the handshake. */
+  /** The bytes that were received from the peer after its last handshake message. */
   rest(): Uint8Array {
     return this.#bytes;
   }
 }
 
-/** The body of a message made by `encodeWord`. */
+/** The body of an encoded handshake message, without its header. */
 export const bodyOf = (bytes: Uint8Array): Uint8Array => bytes.subarray(HEADER_BYTES);
 
 function decodeBody(body: Uint8Array): Word | undefined {
@@ -144,13 +144,13 @@ function decodeBody(body: Uint8Array): Word | undefined {
   }
 }
 
-/** Fields after the known ones are of a later version, and are ignored. */
+/** Decodes a peer's hello message. Ignores any fields after the known ones, which come from a later version. */
 function decodeHello(body: Uint8Array): Word | undefined {
   const textsAt = 5 + NONCE_BYTES;
   if (body.length < textsAt) return undefined;
   const view = viewOf(body);
   const versions = { minimum: view.getUint16(1, true), maximum: view.getUint16(3, true) };
-  // The hello of Ayder 0.1.0 has five string fields. Later versions have eight or nine.
+  // The hello message of Ayder 0.1.0 has five string fields. Later versions have eight or nine.
   const texts = textsOf(body, textsAt, 9) ?? textsOf(body, textsAt, 8) ?? textsOf(body, textsAt, 5);
   if (texts === undefined) return undefined;
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;

@@ -1,4 +1,4 @@
-// One connection from its first byte to its end: handshake, then frames. Knows its socket and nothing of other connections.
+// One peer connection from its first byte to its end: handshake, then frames. Knows only its own socket, and no other connection.
 
 import type { Socket } from "bun";
 import type { PeerHello } from "../replica/mod.ts";
@@ -9,24 +9,24 @@ import type { SessionKeys, Side } from "./keys.ts";
 import { MessageReader } from "./message-reader.ts";
 import { Outbox } from "./outbox.ts";
 
-/** Why a connection ended. */
+/** Why a peer connection ended. */
 export interface LinkEnd {
   readonly reason: RefusalReason | "closed" | "silent" | "replaced" | "let_go" | "unreachable";
   /** Whether the peer refused this node, rather than the other way round. */
   readonly isTheirs?: boolean;
   /** Details of why the connection ended, such as the kind of invalid frame or a socket error code. */
   readonly detail?: string | undefined;
-  /** Node id that the other side has claimed, without a proof. */
+  /** The node id that the peer has claimed, but not proved. */
   readonly claimed?: string | undefined;
 }
 
-/** Receives the events of a connection. */
+/** Receives the events of a peer connection. */
 export interface LinkEvents {
-  /** The other side has proved its identity: `link.peer`. */
+  /** Called when the handshake is complete: the peer has proved its identity, which is in `link.peer`. */
   opened(link: Link): void;
-  /** Called with the messages that one read from the socket has completed; at least one. */
+  /** Called with the peer's messages that one read from the socket has completed; at least one. */
   received(link: Link, messages: readonly Uint8Array[]): void;
-  /** The connection has ended. Called exactly once, for any reason. */
+  /** Called exactly once when the peer connection has ended, for any reason. */
   ended(link: Link, end: LinkEnd): void;
 }
 
@@ -41,10 +41,10 @@ type State = "connecting" | "greeting" | "open" | "ended";
 export class Link {
   readonly side: Side;
   readonly startedMs: number;
-  /** Id of the dialled node; undefined on the listener's side. */
+  /** Id of the node that this node dialled; undefined for a connection that this node accepted. */
   readonly target: string | undefined;
   peer: PeerHello | undefined;
-  /** When the connection was opened, and when bytes were last received. */
+  /** When the peer connection was opened, and when bytes were last received on it. */
   openedMs = 0;
   heardMs: number;
   bytesReceived = 0;
@@ -72,7 +72,7 @@ export class Link {
     return this.#state === "open";
   }
 
-  /** Whether there is a socket, which means that the peer's host has answered. */
+  /** Whether the connection has a socket, which means that the peer's host has answered. */
   get isAttached(): boolean {
     return this.#socket !== undefined;
   }
@@ -93,7 +93,7 @@ export class Link {
     return this.#reader?.messages ?? 0;
   }
 
-  /** Sets the socket. Nothing may be sent on it before `greet`. */
+  /** Gives the peer connection its socket. Nothing may be sent on it before `greet` starts the handshake. */
   attach(socket: Socket<Link>): void {
     if (this.isEnded) {
       socket.terminate();
@@ -103,7 +103,7 @@ export class Link {
     socket.setNoDelay(true);
   }
 
-  /** Starts the handshake. @param first The first message to send; undefined on the listener's side. */
+  /** Starts the handshake with the peer. @param first The first message to send; undefined if this node accepted the connection. */
   greet(handshake: Handshake, first: Uint8Array | undefined): void {
     if (this.#state !== "connecting") return;
     this.#state = "greeting";
@@ -111,7 +111,7 @@ export class Link {
     if (first !== undefined) this.#say(first);
   }
 
-  /** Handles bytes from the socket. */
+  /** Handles bytes that the peer connection's socket has received. */
   receive(chunk: Uint8Array, nowMs: number): void {
     this.heardMs = nowMs;
     this.bytesReceived += chunk.length;
@@ -121,13 +121,13 @@ export class Link {
     else if (this.#state === "connecting") this.end({ reason: "malformed" });
   }
 
-  /** Called when the socket is writable again. */
+  /** Called when the peer connection's socket is writable again. */
   drained(): void {
     this.#hasRoom = true;
     this.flush();
   }
 
-  /** Queues one message. False: the connection is not open, or has no space for the message. */
+  /** Queues one message for the peer. Returns false if the connection is not open, or its send queue is full. */
   send(priority: "urgent" | "bulk", parts: readonly Uint8Array[]): boolean {
     const outbox = this.#outbox;
     if (this.#state !== "open" || outbox === undefined) return false;
@@ -136,13 +136,13 @@ export class Link {
     return this.isOpen && outbox.push(priority, parts);
   }
 
-  /** Sends a keep-alive, unless other frames are waiting anyway. */
+  /** Sends the peer a keep-alive, unless other frames are waiting to be sent anyway. */
   sendAlive(): void {
     this.#outbox?.pushAlive();
     this.flush();
   }
 
-  /** Passes unsent bytes to the kernel, as many as it accepts. */
+  /** Writes the peer connection's unsent bytes to its socket, as many as the kernel accepts. */
   flush(): void {
     const socket = this.#socket;
     if (socket === undefined || this.isEnded || !this.#hasRoom) return;
@@ -161,14 +161,14 @@ export class Link {
       this.end({ reason: "closed", detail: `${SEQUENCE_MAX} frames were sent` });
   }
 
-  /** Stops reading from the socket, so that the other side has to wait (backpressure). */
+  /** Stops reading from the socket, so that the peer has to wait (backpressure). */
   pause(): void {
     if (this.isPaused || this.isEnded) return;
     this.isPaused = true;
     this.#socket?.pause();
   }
 
-  /** Reads from the socket again. */
+  /** Resumes reading from the peer's socket after a pause for backpressure. */
   resume(nowMs: number): void {
     if (!this.isPaused || this.isEnded) return;
     this.isPaused = false;
@@ -177,7 +177,7 @@ export class Link {
     this.#socket?.resume();
   }
 
-  /** Closes the connection. With the reason `let_go`, bytes that are waiting are still sent; otherwise they are dropped. */
+  /** Closes the peer connection. With the reason `let_go`, queued bytes are still sent; otherwise they are dropped. */
   end(end: LinkEnd): void {
     if (this.isEnded) return;
     if (this.#state === "open" && end.reason === "let_go") this.flush();
@@ -187,7 +187,7 @@ export class Link {
     this.#forget(end);
   }
 
-  /** The socket was closed, has failed, or could not be opened. */
+  /** Called when the peer connection's socket was closed, has failed, or could not be opened. */
   closed(detail: string | undefined): void {
     if (this.isEnded) return;
     const reason = this.isAttached ? "closed" : "unreachable";
@@ -248,7 +248,7 @@ export class Link {
     this.#events.opened(this);
   }
 
-  /** Sends the reason to the other side, then closes the connection. */
+  /** Tells the peer why it is refused, then closes the connection. */
   #refuse(end: LinkEnd & { readonly reason: RefusalReason }): void {
     this.#say(refusalOf(end.reason));
     if (this.isEnded) return;

@@ -1,5 +1,6 @@
-// Assembles complete messages from the bytes of a socket. Each byte of a message is copied once, into the message's own memory.
-// A frame is accepted only when its sequence number, checksum and tag are right. The first wrong frame ends the connection.
+// Assembles complete messages from the bytes of a peer connection. Each byte of a message is copied once, into the
+// message's own memory. A frame is accepted only when its sequence number, checksum and HMAC tag are right. The first
+// wrong frame ends the connection.
 
 import { assert } from "../lib/assert.ts";
 import { viewOf } from "../lib/bytes.ts";
@@ -21,7 +22,7 @@ import {
 
 const NOTHING = new Uint8Array(0);
 
-/** The message of one priority that is being assembled. */
+/** A peer's message that is being assembled from its frames. There is one per priority. */
 interface Assembly {
   /** Buffer of the message that is arriving; undefined between messages. */
   bytes: Uint8Array | undefined;
@@ -29,20 +30,20 @@ interface Assembly {
   nextMessage: number;
 }
 
-/** Reads one direction of one connection. */
+/** Decodes the frames received on one peer connection into messages. */
 export class MessageReader {
-  /** Number of messages delivered so far. */
+  /** Number of complete messages received on this peer connection so far. */
   messages = 0;
   readonly #key: FrameKey | undefined;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   readonly #view = viewOf(this.#header);
-  /** The part of the header that the checksum covers. */
+  /** The part of the frame header that the frame's checksum covers. */
   readonly #covered = this.#header.subarray(8);
   readonly #tag: Uint8Array;
   readonly #urgent: Assembly = { bytes: undefined, filled: 0, nextMessage: 0 };
   readonly #bulk: Assembly = { bytes: undefined, filled: 0, nextMessage: 0 };
   #sequence = 0;
-  /** How many bytes of the current frame have arrived, part by part. */
+  /** How many bytes have arrived of each part of the current frame: header, payload and HMAC tag. */
   #headerFilled = 0;
   #payloadFilled = 0;
   #tagFilled = 0;
@@ -57,8 +58,8 @@ export class MessageReader {
   }
 
   /**
-   * Parses the next bytes of the connection, and appends the messages that they complete to `complete`. The caller may keep these
-   * messages. Must not be called again after it has returned a fault.
+   * Parses the next bytes of the peer connection, and appends the messages that they complete to `complete`. The caller
+   * may keep these messages. Must not be called again after it has returned a fault.
    */
   receive(chunk: Uint8Array, complete: Uint8Array[]): FrameFault | undefined {
     let at = 0;
@@ -116,12 +117,12 @@ export class MessageReader {
     if (this.#view.getUint32(16, true) !== assembly.nextMessage) return "bad_piece";
     if (assembly.bytes !== undefined && assembly.bytes.length !== total) return "bad_piece";
     const end = (isFirst ? 0 : assembly.filled) + length;
-    // A peer could otherwise send empty pieces for ever. Only an empty message has an empty piece.
+    // Only an empty message may have an empty frame: a peer could otherwise send empty frames for ever.
     if (length === 0 && total > 0) return "bad_piece";
     if (end > total || isLast !== (end === total)) return "bad_piece";
     if (assembly.bytes === undefined) {
-      // The length is not verified yet, and memory is allocated for it. That is acceptable: only a peer that has completed the
-      // handshake can send a wrong one, and the limit is 64 MiB.
+      // Memory is allocated for the message before its length is verified. That is acceptable: only a peer that has
+      // completed the handshake can send a wrong length, and the limit is 64 MiB.
       assembly.bytes = new Uint8Array(total);
       assembly.filled = 0;
     }
@@ -129,7 +130,7 @@ export class MessageReader {
     return undefined;
   }
 
-  /** The frame is complete: verifies it, and delivers its message when that is complete, too. */
+  /** Verifies a frame that has arrived completely, and delivers its message if that is now complete, too. */
   #finish(complete: Uint8Array[]): FrameFault | undefined {
     const crc = crc32(this.#payload, crc32(this.#covered));
     if (crc !== this.#view.getUint32(4, true)) return "bad_checksum";
@@ -158,7 +159,7 @@ export class MessageReader {
   }
 }
 
-/** Copies bytes of `source` from `at` on into the free rest of `target`. Returns how many. */
+/** Copies bytes of `source` from `at` on into the unfilled rest of `target`. Returns the number of bytes copied. */
 function fill(target: Uint8Array, filled: number, source: Uint8Array, at: number): number {
   const count = Math.min(target.length - filled, source.length - at);
   if (count > 0) target.set(source.subarray(at, at + count), filled);

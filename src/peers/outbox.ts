@@ -1,6 +1,6 @@
-// Unsent data of one connection: two queues of frames, and the frames that the kernel is accepting at the moment. A message is
-// copied once, when it is queued, with space for its headers. Sequence number, checksum and tag are added when a frame is sent,
-// since an urgent frame may still overtake it.
+// The send queue of one peer connection: two queues of frames (urgent and bulk), and the frames that are being written to
+// the socket. A message is copied once, when it is queued, with space for its frame headers. Sequence number, checksum and
+// HMAC tag are added when a frame is sent, since an urgent frame may still overtake it.
 
 import { assert } from "../lib/assert.ts";
 import { viewOf } from "../lib/bytes.ts";
@@ -21,25 +21,25 @@ import {
   TAG_BYTES,
 } from "./frame.ts";
 
-/** Limit of unsent bytes per priority. An `urgent` message must fit within it. A `bulk` message may exceed it once. */
+/** Limit of unsent bytes per peer connection and priority. An `urgent` message must fit within it. A `bulk` message may exceed it once. */
 export const UNSENT_BYTES_MAX = 1_048_576;
 /** Bytes per socket write: one fragment of a large message, or many small messages together. */
 const RUN_BYTES = PIECE_BYTES_MAX;
-/** Size of the buffers for small messages. */
+/** Size of the send buffers that small messages to a peer share. */
 const CHUNK_BYTES = 65_536;
-/** A buffer up to this size is kept for the next message. */
+/** A send buffer up to this size is kept for reuse by the next message to the peer. */
 const SPARE_BYTES_MAX = 2 * UNSENT_BYTES_MAX;
 
-/** Frames that lie side by side in one buffer. */
+/** A send buffer with consecutive frames for a peer. */
 interface Chunk {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Position of the first frame without a sequence number. */
+  /** Position in the send buffer of the first frame that has no sequence number yet. */
   start: number;
   end: number;
 }
 
-/** The frames of one priority, in order. */
+/** The queue of unsent frames of one priority on a peer connection. */
 class FrameQueue {
   /** Queued bytes that are not written to the socket yet, including frame headers and HMAC tags. */
   unsent = 0;
@@ -112,12 +112,12 @@ class FrameQueue {
     this.unsent += FRAME_HEADER_BYTES + this.#tagBytes;
   }
 
-  /** Releases a buffer once the kernel has accepted everything in it. */
+  /** Releases a send buffer once all its frames are written to the socket. */
   release(chunk: Chunk): void {
     if (chunk.start < chunk.end || this.chunks[0] !== chunk) return;
     chunk.start = 0;
     chunk.end = 0;
-    // If the queue's only buffer is a small one, keep it for the next messages.
+    // If the send queue's only buffer is a small one, keep it for the next messages.
     if (chunk.bytes.length === CHUNK_BYTES && this.chunks.length === 1) return;
     this.chunks.shift();
     if (chunk.bytes.length <= SPARE_BYTES_MAX) this.#spare = chunk;
@@ -138,13 +138,13 @@ class FrameQueue {
   }
 }
 
-/** The part of a socket that the outbox writes to. */
+/** The socket operations that the send queue of a peer connection needs. */
 export interface WritableSocket {
   /** Passes `bytes[at, at + length)` to the kernel. Returns how many bytes it has accepted. */
   write(bytes: Uint8Array, at: number, length: number): number;
 }
 
-/** All unsent data of one connection. */
+/** The send queue of one peer connection, with all its unsent data. */
 export class Outbox {
   /** Bytes written to the socket, including frame headers and HMAC tags. */
   bytesSent = 0;
@@ -153,10 +153,10 @@ export class Outbox {
   readonly #urgent: FrameQueue;
   readonly #bulk: FrameQueue;
   #sequence = 0;
-  /** The frames that are being sent. They must be finished before any other frame. */
+  /** The frames that are being written to the socket. They must be finished before any other frame. */
   #run: { queue: FrameQueue; chunk: Chunk; at: number; end: number } | undefined;
 
-  /** @param key Computes the tags; undefined where TLS protects the connection. */
+  /** @param key Computes the HMAC tags of frames; undefined where TLS protects the connection. */
   constructor(key: FrameKey | undefined) {
     this.#key = key;
     this.#tagBytes = key === undefined ? 0 : TAG_BYTES;
@@ -164,17 +164,17 @@ export class Outbox {
     this.#bulk = new FrameQueue("bulk", this.#tagBytes);
   }
 
-  /** Bytes that are queued here and not accepted by the kernel yet. */
+  /** Bytes that are queued for the peer and not written to the socket yet. */
   get unsentBytes(): number {
     return this.#urgent.unsent + this.#bulk.unsent;
   }
 
-  /** Whether all sequence numbers of this connection are used: a new connection is needed. */
+  /** Whether the peer connection has used up all frame sequence numbers, so that a new connection is needed. */
   get isExhausted(): boolean {
     return this.#sequence >= SEQUENCE_MAX;
   }
 
-  /** Queues one message. False: too much is unsent. */
+  /** Queues one message for the peer. Returns false if too many bytes are still unsent. */
   push(priority: Priority, parts: readonly Uint8Array[]): boolean {
     let total = 0;
     for (const part of parts) total += part.length;
@@ -189,12 +189,12 @@ export class Outbox {
     return true;
   }
 
-  /** Queues a keep-alive, unless urgent frames are waiting anyway. */
+  /** Queues a keep-alive for the peer, unless urgent frames are waiting anyway. */
   pushAlive(): void {
     if (this.#urgent.unsent === 0) this.#urgent.pushAlive();
   }
 
-  /** Passes frames to the kernel. False: some are left, and the socket reports when the kernel accepts more. */
+  /** Writes queued frames to the socket. Returns false if some are left; the socket then reports when it is writable again. */
   flush(socket: WritableSocket): boolean {
     for (;;) {
       const run = this.#run ?? this.#nextRun();
@@ -217,7 +217,7 @@ export class Outbox {
     if (queue.unsent === 0 || this.isExhausted) return undefined;
     let chunk = queue.chunks[0];
     if (chunk !== undefined && chunk.start === chunk.end) {
-      // Drop an empty buffer that was kept for reuse but was too small for the next message.
+      // Drop an empty send buffer that was kept for reuse but was too small for the next message.
       queue.chunks.shift();
       chunk = queue.chunks[0];
     }
@@ -232,7 +232,7 @@ export class Outbox {
     return { queue, chunk, at, end: chunk.start };
   }
 
-  /** Adds sequence number, checksum and tag to a frame, just before it is sent. */
+  /** Adds sequence number, checksum and HMAC tag to a frame, just before it is sent. */
   #seal(chunk: Chunk, at: number, end: number): void {
     chunk.view.setUint32(at + 8, this.#sequence, true);
     chunk.view.setUint32(at + 4, crc32(chunk.bytes.subarray(at + 8, end)), true);

@@ -1,4 +1,4 @@
-// State of one other node: its connections, the time of the next connection attempt, and counters.
+// What this node tracks per peer: the connections, the time of the next connection attempt, and counters.
 
 import type { PeerAddress, PeerHello } from "../replica/mod.ts";
 import type { Link } from "./link.ts";
@@ -6,7 +6,7 @@ import type { Link } from "./link.ts";
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 1000;
 
-/** Counters since the start, for metrics. */
+/** Counters of the connections with one peer since startup, for metrics. */
 export interface PeerStats {
   readonly nodeId: string;
   /** Whether a connection to the peer is open, so that messages can be sent. */
@@ -23,8 +23,8 @@ export interface PeerStats {
 }
 
 /**
- * Milliseconds to wait before attempt number `attempt` + 1, randomised so that nodes do not dial at the same moment. @param
- * chance In [0, 1).
+ * Milliseconds to wait before connection attempt number `attempt` + 1, randomised so that nodes do not dial at the same moment.
+ * @param chance A random number in [0, 1).
  */
 export const retryMs = (attempt: number, chance: number): number =>
   Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** Math.min(attempt, 10)) * (0.5 + chance / 2);
@@ -33,15 +33,15 @@ export const retryMs = (attempt: number, chance: number): number =>
 export class Peer {
   address: PeerAddress;
   hello: PeerHello | undefined;
-  /** The connection on which this node sends, in any state. */
+  /** The connection on which this node sends to the peer, whether it is open yet or not. */
   outgoing: Link | undefined;
   /** A connection that is being opened with a newer certificate, to replace `outgoing`. */
   successor: Link | undefined;
   /** When to next try replacing `outgoing` by a connection with the new certificate. */
   renewAtMs = Number.POSITIVE_INFINITY;
-  /** The open connection on which the other node sends. */
+  /** The open connection on which the peer sends to this node. */
   incoming: Link | undefined;
-  /** The other node refused the last connection, because it does not know this node as a member. */
+  /** Whether the peer refused the last connection, because it does not know this node as a member. */
   isDenied = false;
   /** Number of connection attempts since the last stable connection. */
   attempts = 0;
@@ -63,14 +63,14 @@ export class Peer {
       link?.end({ reason: "let_go" });
   }
 
-  /** Adds the counters of a closed connection to the totals. */
+  /** Adds the counters of a closed connection to the peer's totals. */
   settle(link: Link): void {
     this.#bytesSent += link.bytesSent;
     this.#bytesReceived += link.bytesReceived;
     this.#messagesReceived += link.messagesReceived;
   }
 
-  /** Bytes on the wire, frames and handshakes included, over all connections. */
+  /** Bytes sent to the peer over all connections, including frame overhead and handshakes. */
   get bytesSent(): number {
     return this.#bytesSent + (this.outgoing?.bytesSent ?? 0) + (this.incoming?.bytesSent ?? 0);
   }

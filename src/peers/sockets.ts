@@ -1,4 +1,4 @@
-// Opens and accepts connections, with TLS and without. Identifies the other side as far as TLS allows, and starts the
+// Opens and accepts peer connections, with TLS and without. Identifies the peer as far as TLS allows, and starts the
 // handshake. The transport is notified when a connection opens, receives messages or closes.
 
 import { lookup } from "node:dns/promises";
@@ -12,41 +12,41 @@ import { ClusterKey } from "./keys.ts";
 import { Link, type LinkEvents } from "./link.ts";
 import { isOfAuthority, namesIn, readTlsMaterial, type TlsMaterial, type TlsPaths } from "./tls.ts";
 
-/** Address and credentials of this node. */
+/** This node's address and credentials for peer connections. */
 export interface SocketsOptions {
-  /** Where to listen. Port 0 takes a free one. */
+  /** The address on which to listen for peers. Port 0 selects a free port. */
   readonly host: string;
   readonly port: number;
   readonly tls: TlsPaths | undefined;
-  /** The secret by which nodes authenticate each other without TLS; undefined: they do not. */
+  /** The shared secret by which nodes authenticate each other without TLS; undefined for no authentication. */
   readonly secret: string | undefined;
-  /** A second secret that is accepted from peers. */
+  /** A second shared secret that is accepted from peers, while the cluster's secret is being rotated. */
   readonly otherSecret?: string | undefined;
 }
 
-/** The callbacks through which the sockets report to the transport. */
+/** The callbacks through which the peer sockets report to the transport. */
 export interface SocketsOwner {
   readonly events: LinkEvents;
-  /** This node's identity for the handshake; undefined while it accepts no handshake. */
+  /** This node's identity for the peer handshake; undefined while the node accepts no handshake. */
   readonly me: () => PeerHello | undefined;
   readonly isPeer: (nodeId: string) => boolean;
   /** Whether this node has an open connection on which it sends to the peer. */
   readonly isConnected: (nodeId: string) => boolean;
-  /** Called for a new connection from this address, whose sender is not identified yet. */
+  /** Called for each accepted connection, with its remote address, before the handshake has identified the peer. */
   readonly stranger: (link: Link, address: string) => void;
 }
 
-/** The listening socket, and connections to peers. */
+/** The socket on which this node listens for peers, and the sockets of its connections to them. */
 export class Sockets {
   readonly #owner: SocketsOwner;
   readonly #key: ClusterKey | undefined;
   #tls: TlsMaterial | undefined;
   #listener: TCPSocketListener<Link>;
   readonly #host: string;
-  /** IP addresses of the peers' hosts, by the last lookup. */
+  /** IP addresses of the peers' hosts, as of the last DNS lookup. */
   readonly #addresses = new Map<string, readonly string[]>();
 
-  /** Starts to listen. Throws `FatalError` when the address is in use or a TLS file cannot be used. */
+  /** Starts to listen for peers. Throws `FatalError` when the address is in use or a TLS file cannot be used. */
   constructor({ host, port, tls, secret, otherSecret }: SocketsOptions, owner: SocketsOwner) {
     this.#owner = owner;
     this.#host = host;
@@ -56,7 +56,7 @@ export class Sockets {
   }
 
   /**
-   * Uses these certificates for every connection that begins from now on. Bun 1.4.5 cannot change the certificates of a
+   * Uses new TLS certificates for every peer connection that begins from now on. Bun 1.4.5 cannot change the certificates of a
    * listening socket, so a new socket replaces it. For 0.2 ms nothing listens on the port: a peer that dials in that time dials
    * again. Open connections are not affected. Throws `FatalError` when another process has taken the port.
    */
@@ -67,24 +67,24 @@ export class Sockets {
     this.#listener = this.#listen(port);
   }
 
-  /** The port on which this node listens. */
+  /** The port on which this node listens for peers. */
   get port(): number {
     return this.#listener.port;
   }
 
-  /** Whether this is the address of a peer's host. */
+  /** Whether an IP address belongs to the host of a peer. */
   isPeerAddress(address: string): boolean {
     return this.#addresses
       .entries()
       .some(([nodeId, addresses]) => this.#owner.isPeer(nodeId) && addresses.includes(address));
   }
 
-  /** Accepts no more connections. */
+  /** Stops accepting connections from peers. */
   stop(): void {
     this.#listener.stop();
   }
 
-  /** Opens a connection. @param attempt Selects one of the host's addresses, so that all are tried in turn. */
+  /** Opens a connection to a peer. @param attempt Selects one of the host's IP addresses, so that all are tried in turn. */
   dial(address: PeerAddress, attempt: number): Link {
     const link = new Link("dialler", address.nodeId, this.#owner.events, performance.now());
     this.#connect(link, address, attempt).catch((error: unknown) => {
@@ -139,7 +139,7 @@ export class Sockets {
   }
 
   async #connect(link: Link, { nodeId, host, port }: PeerAddress, attempt: number): Promise<void> {
-    // The name is looked up again at each attempt, since its address may have changed.
+    // The peer's host name is resolved again at each connection attempt, since its address may have changed.
     const addresses = isIP(host) === 0 ? await lookup(host, { all: true }) : [{ address: host }];
     this.#addresses.set(
       nodeId,
@@ -152,7 +152,7 @@ export class Sockets {
       hostname,
       port,
       data: link,
-      // `handshake` checks the certificate before anything is sent. TLS alone ignores a common name when there are other names.
+      // The `handshake` handler checks the peer's certificate before anything is sent. TLS alone ignores a common name when there are other names.
       ...(tls !== undefined && { tls: { ...tls, serverName: nodeId, rejectUnauthorized: false } }),
       socket: {
         ...this.#handlers,
@@ -194,7 +194,7 @@ export class Sockets {
     return { me, versions: VERSIONS, nonce, key: this.#key, names, isExpected };
   }
 
-  /** Socket handlers for both directions. */
+  /** Socket event handlers for both outgoing and incoming peer connections. */
   readonly #handlers = {
     data: (socket: Socket<Link>, chunk: Uint8Array): void =>
       socket.data.receive(chunk, performance.now()),
@@ -207,7 +207,7 @@ export class Sockets {
 const refuseCertificate = (link: Link, detail: string | undefined): void =>
   link.end({ reason: "wrong_certificate", detail, claimed: link.target });
 
-/** The code of an error, for the log. */
+/** Extracts the code of a socket or TLS error, for log messages. */
 function codeOf(error: unknown): string | undefined {
   if (error === undefined || error === null) return undefined;
   const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };

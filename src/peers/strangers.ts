@@ -1,15 +1,15 @@
-// Connections to the port for peers that have not completed their handshake. Their number is limited. When there are too many,
-// the source address with the most of them loses one, so that a client that opens many harms only itself. The hosts of the
-// cluster's nodes come last.
+// Connections to the peer port that have not completed their handshake. Their number is limited. When there are too many,
+// the source address with the most of them loses one, so that a client that opens many harms only itself. Connections from
+// the hosts of cluster nodes are closed last.
 
 import type { Link } from "./link.ts";
 
-/** Maximum number of connections that have not completed their handshake. */
+/** Maximum number of connections to the peer port that have not completed their handshake. */
 const STRANGERS_MAX = 64;
 
-/** The unidentified connections of one node, oldest first. */
+/** The connections to a node's peer port that have not completed their handshake, oldest first. */
 export class Strangers {
-  /** The source address of each unidentified connection. */
+  /** The source address of each connection that has not completed its handshake. */
   readonly #links = new Map<Link, string>();
   readonly #isPeerAddress: (address: string) => boolean;
 
@@ -22,7 +22,7 @@ export class Strangers {
     return this.#links.size;
   }
 
-  /** Adds a connection. When there are too many, closes one of them. */
+  /** Tracks a new connection until its handshake is complete. When there are too many such connections, closes one of them. */
   add(link: Link, remoteAddress: string): void {
     const address = plainAddress(remoteAddress);
     this.#links.set(link, this.#isPeerAddress(address) ? `peer ${address}` : sourceOf(address));
@@ -48,12 +48,12 @@ export class Strangers {
   }
 }
 
-/** An IPv4 address in its usual form. A socket for both families reports it as `::ffff:10.0.0.1`. */
+/** Returns an IPv4 address in its usual form. A dual-stack socket reports it as `::ffff:10.0.0.1`. */
 const plainAddress = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, "");
 
 /**
- * The source that an address belongs to: the IPv4 address itself, or the first 64 bits of an IPv6 address, since one machine
- * may have all addresses that begin with them.
+ * The source under which a remote address is counted for the connection limit: the IPv4 address itself, or the first 64
+ * bits of an IPv6 address, since one machine may have all addresses that begin with them.
  */
 export function sourceOf(address: string): string {
   if (!address.includes(":")) return address;

@@ -1,5 +1,6 @@
-// Mutual TLS between nodes: the three files, and the names in a peer's certificate. A peer is identified by a certificate of
-// the cluster's CA together with a name. Every node has a certificate of that CA, but only one has that name.
+// Mutual TLS between nodes: reads the CA, certificate and key files, and the names in a peer's certificate. A peer is
+// identified by a certificate of the cluster's CA together with a name. Every node has a certificate of that CA, but only
+// one node has that name.
 
 import { readFileSync } from "node:fs";
 import type { ClusterConfig } from "../config/mod.ts";
@@ -15,7 +16,7 @@ export interface TlsMaterial {
   readonly key: string;
 }
 
-/** Reads the files. Throws `FatalError` when one cannot be read. */
+/** Reads the PEM files for TLS between nodes. Throws `FatalError` when a file cannot be read. */
 export function readTlsMaterial(paths: TlsPaths): TlsMaterial {
   const read = (path: string): string => {
     try {
@@ -28,7 +29,7 @@ export function readTlsMaterial(paths: TlsPaths): TlsMaterial {
   return { ca: read(paths.caPath), cert: read(paths.certPath), key: read(paths.keyPath) };
 }
 
-/** What a TLS socket reports about the other side's certificate. */
+/** What a TLS socket reports about the peer's certificate. */
 export interface PeerCertificate {
   readonly subject?: { readonly CN?: unknown };
   readonly subjectaltname?: unknown;
@@ -43,14 +44,14 @@ export function namesIn(certificate: PeerCertificate | undefined): string[] {
   const alternatives = certificate?.subjectaltname;
   if (typeof alternatives !== "string") return names;
   for (const entry of alternatives.split(", ")) {
-    // Names with a comma or quote are quoted in this list. They are no valid node ids, and never equal one.
+    // Names with a comma or quote are quoted in the certificate's list of alternative names. They never equal a valid node id.
     if (entry.startsWith("DNS:")) names.push(entry.slice("DNS:".length));
   }
   return names;
 }
 
 /**
- * Whether the other side's certificate was issued by the CA.
+ * Whether the peer's certificate was issued by the cluster's CA.
  * @param code The error that TLS reports. A name that differs from the dialled one is accepted here: `namesIn` checks names, in
  * the same way on both sides.
  */

@@ -1,6 +1,6 @@
-// The Transport port over TCP. This node opens a connection to every peer, on which it sends, and every peer opens one to this
-// node. A lost connection is dialled again and again, with growing pauses. One timer serves all pauses, deadlines and
-// keep-alives.
+// Implements the `Transport` interface over TCP. This node opens a connection to every peer, on which it sends, and every
+// peer opens one to this node. A lost connection is dialled again and again, with growing pauses. One timer serves all
+// pauses, deadlines and keep-alives.
 
 import type { Logger } from "../lib/logger.ts";
 import type { Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "../replica/mod.ts";
@@ -14,13 +14,13 @@ import type { TlsMaterial } from "./tls.ts";
 
 /** Timeouts and intervals of peer connections, in milliseconds. */
 export interface TransportTimes {
-  /** Timeout for opening a connection and completing its handshake. */
+  /** Timeout for opening a peer connection and completing its handshake. */
   readonly handshakeMs: number;
-  /** Interval between two keep-alives on each connection. */
+  /** Interval between two keep-alives on each peer connection. */
   readonly aliveMs: number;
-  /** Idle timeout: a connection that receives nothing for this long counts as lost. */
+  /** Idle timeout: a peer connection that receives nothing for this long counts as lost. */
   readonly silenceMs: number;
-  /** Interval between two attempts to replace a connection by one with the new certificate. */
+  /** Interval between two attempts to replace a peer connection by one with a renewed TLS certificate. */
   readonly renewMs: number;
 }
 
@@ -30,26 +30,26 @@ const TIMES: TransportTimes = {
   silenceMs: 3000,
   renewMs: 10_000,
 };
-/** A connection that lasted this long counts as stable, and resets the reconnect backoff. */
+/** A peer connection that lasted this long counts as stable, and resets the reconnect backoff. */
 const LASTING_MS = 1000;
 /** Limit of received bytes that wait for `poll`. Above this, nothing more is read from peers until `poll` is called. */
 const INBOX_BYTES_MAX = 16_777_216;
 
-/** Settings of a transport. */
+/** Settings of the TCP transport between the nodes of a cluster. */
 export interface ClusterTransportOptions extends SocketsOptions {
   readonly logger: Logger;
   /** Defaults: handshake timeout 5 s, keep-alive interval 1 s, idle timeout 3 s, certificate retry 10 s. */
   readonly times?: Partial<TransportTimes>;
 }
 
-/** Counters since the start, for metrics. */
+/** Counters of the peer connections since startup, for metrics. */
 export interface TransportStats {
   readonly peers: readonly PeerStats[];
-  /** Connections of either direction that this node refused, by reason. */
+  /** Number of incoming and outgoing peer connections that this node refused, by reason. */
   readonly refusals: Readonly<Record<RefusalReason, number>>;
 }
 
-/** `Transport` over sockets. */
+/** Implements the `Transport` interface for messages between nodes over TCP sockets. */
 export class ClusterTransport implements Transport {
   onWake: () => void = () => undefined;
   readonly #logger: Logger;
@@ -72,7 +72,7 @@ export class ClusterTransport implements Transport {
   #timerMs = Number.POSITIVE_INFINITY;
   #nextAliveMs = 0;
 
-  /** Starts to listen. Throws `FatalError` when the address is in use or a TLS file cannot be used. */
+  /** Starts to listen for peers. Throws `FatalError` when the address is in use or a TLS file cannot be used. */
   constructor(options: ClusterTransportOptions) {
     this.#logger = options.logger;
     this.#complaints = new Complaints(options.logger);
@@ -91,12 +91,12 @@ export class ClusterTransport implements Transport {
     this.#nextAliveMs = performance.now() + this.#times.aliveMs;
   }
 
-  /** The port on which this node listens. */
+  /** The port on which this node listens for peers. */
   get port(): number {
     return this.#sockets.port;
   }
 
-  /** Counters of all connections. */
+  /** The counters of all peer connections, for metrics. */
   get stats(): TransportStats {
     const peers = [...this.#peers.values()].map((peer) => peer.stats());
     return { peers, refusals: { ...this.#refusals } };
@@ -122,8 +122,8 @@ export class ClusterTransport implements Transport {
   }
 
   /**
-   * Uses these certificates from now on. An open connection is kept until one with the new certificate has replaced it. If a
-   * peer refuses the new certificate, the log says so, and the old connection stays in use.
+   * Uses new TLS certificates from now on. An open peer connection is kept until one with the new certificate has replaced
+   * it. If a peer refuses the new certificate, the node logs that, and the old connection stays in use.
    */
   renewTls(tls: TlsMaterial): void {
     if (this.#isClosed) return;
@@ -182,7 +182,7 @@ export class ClusterTransport implements Transport {
     if (!link.send(priority, parts)) return false;
     peer.messagesSent += 1;
     if (!this.#isFlushOwed) {
-      // All messages of one turn to a peer are passed to the kernel together, at the end of the turn.
+      // All messages to a peer from one event-loop turn are written to the socket together, at the end of the turn.
       this.#isFlushOwed = true;
       queueMicrotask(this.#flush);
     }
@@ -366,7 +366,10 @@ export class ClusterTransport implements Transport {
     this.#armNext();
   }
 
-  /** @param isLate The event loop was blocked: what the peers have sent meanwhile is not read yet. */
+  /**
+   * Sends keep-alives to a peer, and closes its connections that have been silent for too long.
+   * @param isLate The event loop was blocked, so what the peer has sent meanwhile is not read yet.
+   */
   #keepAlive(peer: Peer, nowMs: number, isLate: boolean): void {
     for (const link of [peer.outgoing, peer.incoming]) {
       if (link?.isOpen !== true) continue;
@@ -392,12 +395,12 @@ export class ClusterTransport implements Transport {
     if (this.#peers.size > 0 || this.#strangers.size > 0) this.#arm(next);
   }
 
-  /** Ensures that the timer fires at `atMs` or before. */
+  /** Ensures that the transport's timer fires at `atMs` or before. */
   #arm(atMs: number): void {
     if (this.#isClosed || atMs >= this.#timerMs) return;
     clearTimeout(this.#timer);
     this.#timerMs = atMs;
-    // Rounded up: a timer that fires too early has nothing to do, and must be set again.
+    // The delay is rounded up: a timer that fires too early has nothing to do, and must be set again.
     const waitMs = Math.max(1, Math.ceil(atMs - performance.now()));
     this.#timer = setTimeout(() => {
       this.#timerMs = Number.POSITIVE_INFINITY;

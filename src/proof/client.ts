@@ -8,12 +8,12 @@ import { type Placement, type ReadRecord, recordValues, type WriteRequest } from
 const PAGE_RECORDS = 1000;
 const ENCODER = new TextEncoder();
 
-/** The outcome of a write. */
+/** The outcome of a write as the crash test's client sees it: done, refused or unknown. */
 export type Outcome<T> =
   | { readonly kind: "done"; readonly value: T }
-  /** Nothing was stored. `leaderUrl`: the leader, if the reply names it. */
+  /** The write was refused and nothing was stored. `leaderUrl`: the leader, if the reply names it. */
   | { readonly kind: "refused"; readonly leaderUrl: string | undefined }
-  /** The write may have been stored. */
+  /** The outcome is unknown: the write may or may not have been stored. */
   | { readonly kind: "unknown" };
 
 /** One page of consumed records. */
@@ -39,12 +39,12 @@ interface ReplyFields {
   readonly truncated?: boolean;
 }
 
-/** A reply that the API never allows. */
+/** The error for a reply that a correct node never sends. */
 export class WrongReply extends Error {
   override readonly name = "WrongReply";
 }
 
-/** An HTTP client with a token, over one connection. */
+/** The crash test's HTTP client for one node. It uses a bearer token and a single connection. */
 export class Client implements Disposable {
   readonly url: string;
   readonly #connection: Connection;
@@ -61,7 +61,7 @@ export class Client implements Disposable {
     return await this.#write("/broker/topics", JSON.stringify({ name, partitions }), () => true);
   }
 
-  /** Sends a write. A reply with `synced:false` does not count as an acknowledgement. */
+  /** Sends a produce request. A reply with `synced:false` does not count as an acknowledgement. */
   async produce(topic: string, request: WriteRequest): Promise<Outcome<Placement>> {
     const { partition, count, idempotencyKey } = request;
     const query = new URLSearchParams();
@@ -81,7 +81,7 @@ export class Client implements Disposable {
     });
   }
 
-  /** Commits the offset of a group. */
+  /** Commits the offset of a consumer group. */
   async commit(
     topic: string,
     group: string,
@@ -92,7 +92,7 @@ export class Client implements Disposable {
     return await this.#write("/broker/commit", body, () => true);
   }
 
-  /** Reads from the committed offset of the group, or from `offset`. Undefined: this node cannot answer at the moment. */
+  /** Consumes from the consumer group's committed offset, or from `offset`. Returns undefined if the node cannot answer now. */
   async consume(
     topic: string,
     group: string,
@@ -100,7 +100,7 @@ export class Client implements Disposable {
     options: { readonly offset?: number; readonly waitMs?: number; readonly limit?: number } = {},
   ): Promise<Page | undefined> {
     const { offset, waitMs, limit = PAGE_RECORDS } = options;
-    // Linearizable: any node must return all acknowledged records.
+    // Request a linearizable read, so that any node must return all acknowledged records.
     const query = new URLSearchParams({ consistency: "linearizable", limit: String(limit) });
     if (offset !== undefined) query.set("offset", String(offset));
     if (waitMs !== undefined) query.set("wait_ms", String(waitMs));
@@ -116,7 +116,7 @@ export class Client implements Disposable {
     };
   }
 
-  /** The state hash of the node, with the log index at which it was taken. */
+  /** Fetches the hash of the node's replicated state, with the log index at which the hash was taken. */
   async stateHash(): Promise<{ readonly index: number; readonly hash: string } | undefined> {
     const answer = await this.#ask({
       method: "GET",

@@ -1,5 +1,5 @@
 // One HTTP/1.1 connection with one request in flight. It never resends a request: the caller decides what to do without a
-// reply. A client that repeated writes on its own would make the test meaningless.
+// reply. A client that repeated writes on its own would make the crash test meaningless.
 
 import type { Socket } from "bun";
 import {
@@ -13,16 +13,16 @@ import {
 
 const REPLY_MS_MAX = 15_000;
 
-/** A complete reply. */
+/** A complete HTTP reply from a node. */
 export interface Answer {
   readonly status: number;
   readonly body: string;
 }
 
-/** No reply was received. */
+/** The error for an HTTP request that got no reply. */
 export class NoAnswer extends Error {
   override readonly name = "NoAnswer";
-  /** False: the request was certainly not sent. */
+  /** Whether the unanswered request may have reached the node. False: it was certainly not sent. */
   readonly wasSent: boolean;
 
   constructor(message: string, wasSent: boolean) {
@@ -31,7 +31,7 @@ export class NoAnswer extends Error {
   }
 }
 
-/** Connects at the first request, and again after the connection was lost. Only one request at a time. */
+/** An HTTP/1.1 connection for one request at a time. It connects at the first request, and reconnects after a disconnect. */
 export class Connection implements Disposable {
   readonly url: string;
   readonly #target: { readonly hostname: string; readonly port: number; readonly tls: boolean };
@@ -65,7 +65,7 @@ export class Connection implements Disposable {
   }
 }
 
-/** One socket, from opening to closing. */
+/** One socket of the crash test's HTTP connection. Each reconnect creates a new `Link`. */
 class Link implements SocketUser {
   readonly #outbox = new Outbox();
   readonly #decoder = new TextDecoder();

@@ -1,4 +1,4 @@
-// Records what was sent, acknowledged and read, and detects every contradiction between them. It is pure and does no I/O.
+// The crash test's checker: tracks which records were sent, acknowledged and read, and detects every contradiction. It is pure and does no I/O.
 // The value of a record contains its request id and its position in the request, and determines the remaining bytes.
 
 /** A write of one record, or of several records that must be stored together. */
@@ -12,7 +12,7 @@ export interface WriteRequest {
   readonly idempotencyKey: string | undefined;
 }
 
-/** Where a write was stored, according to the node. */
+/** The partition and offset at which a write was stored, according to the node's reply. */
 export interface Placement {
   readonly partition: number;
   readonly offset: number;
@@ -20,7 +20,7 @@ export interface Placement {
   readonly isDuplicate: boolean;
 }
 
-/** One record as it was consumed. */
+/** One record as a consumer of the crash test received it. */
 export interface ReadRecord {
   readonly offset: number;
   readonly value: string;
@@ -40,17 +40,17 @@ export const FAULT_KINDS = [
 /** A kind of violated guarantee that the crash test can detect, such as a lost record. */
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
-/** Number of faults by kind. */
+/** Number of violated guarantees (faults) that the crash test found, by kind. */
 export type FaultCounts = Readonly<Record<FaultKind, number>>;
 
-/** Maximum number of faults that are described in the report. All are counted. */
+/** Maximum number of violated guarantees that the crash test's report describes in detail. All violations are counted. */
 const FAULTS_TOLD_MAX = 20;
 const FILLER_CHARS = 80;
 const FILLER = "abcdefghijklmnopqrstuvwxyz0123456789".repeat(4);
 
 const nameOf = (id: string, place: number, count: number): string => `${id}/${place}/${count}`;
 
-/** The value of one record of a request. */
+/** Builds the value of record number `place` in the crash test's write request `id`, which has `count` records. */
 export function recordValue(id: string, place: number, count: number): string {
   const name = nameOf(id, place, count);
   let sum = 0;
@@ -58,7 +58,7 @@ export function recordValue(id: string, place: number, count: number): string {
   return `${name}:${FILLER.slice(sum, sum + FILLER_CHARS)}`;
 }
 
-/** The values of a request. */
+/** Builds the values of all records in a write request of the crash test. */
 export const recordValues = ({ id, count }: WriteRequest): string[] =>
   Array.from({ length: count }, (_, place) => recordValue(id, place, count));
 
@@ -74,7 +74,7 @@ function parseValue(value: string) {
 
 const at = (partition: number, offset: number): string => `offset ${offset} of ${partition}`;
 
-/** Tracks one topic during the whole crash test. */
+/** Tracks the writes and reads of one topic during the whole crash test, and detects violated guarantees. */
 export class Ledger {
   /** Descriptions of the first violations that the crash test found, for the report. */
   readonly faults: string[] = [];
@@ -90,7 +90,7 @@ export class Ledger {
     string,
     { readonly partition: number; readonly offset: number }
   >();
-  /** The highest offset so far, by writer and partition. */
+  /** The highest acknowledged offset so far, by writer and partition. */
   readonly #last = new Map<string, number>();
 
   constructor(partitions: number) {
@@ -116,12 +116,12 @@ export class Ledger {
     if (this.faults.length < FAULTS_TOLD_MAX) this.faults.push(words);
   }
 
-  /** Records that a request was sent, possibly as a retry. */
+  /** Notes that a write request was sent, possibly as a retry. */
   sent(request: WriteRequest): void {
     this.#sent.add(request.id);
   }
 
-  /** Records that a request was acknowledged, possibly as a retry. */
+  /** Notes that a node acknowledged a write request, possibly after a retry. */
   acknowledge(request: WriteRequest, placement: Placement): void {
     const { id, count, writer } = request;
     const { partition, offset } = placement;
@@ -183,7 +183,7 @@ export class Ledger {
   }
 
   /**
-   * Checks the whole topic. All of its records were read while nothing was written.
+   * Checks the whole topic against the acknowledged writes. `partitions` must hold all records, read while no client wrote.
    * @returns the number of acknowledged records that were checked.
    */
   check(partitions: readonly (readonly ReadRecord[])[]): number {

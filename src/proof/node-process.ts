@@ -5,20 +5,20 @@ import { waitUntil } from "./patience.ts";
 
 const START_MS_MAX = 30_000;
 const ASK_MS_MAX = 1000;
-/** Number of log lines that are kept, to report why the node ended. */
+/** Number of a node's latest log lines that are kept, to report why its process exited. */
 const LINES_KEPT = 50;
 const LINE_CHARS_MAX = 2000;
 
-/** How a node is started. */
+/** The settings for starting a node as a child process. */
 export interface NodeSettings {
-  /** The executable with its first arguments. */
+  /** The node's executable with its first arguments. */
   readonly program: readonly string[];
-  /** The complete environment, including settings. */
+  /** All environment variables of the node's process, including its Ayder settings. */
   readonly env: Readonly<Record<string, string>>;
   readonly dataDir: string;
 }
 
-/** Kills the remaining nodes when this process exits, because an interrupted test cannot dispose of them. */
+/** The node processes that are still running. They are killed when this process exits: an interrupted test cannot dispose of them. */
 const running = new Set<Bun.Subprocess<"pipe", "ignore", "pipe">>();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -29,7 +29,7 @@ export class NodeProcess implements AsyncDisposable {
   readonly #child: Bun.Subprocess<"pipe", "ignore", "pipe">;
   readonly #lines: string[] = [];
   #url: string | undefined;
-  /** Resolves when the process has exited. */
+  /** Resolves when the node's process has exited. */
   readonly exited: Promise<void>;
 
   constructor({ program, env, dataDir }: NodeSettings) {
@@ -81,7 +81,7 @@ export class NodeProcess implements AsyncDisposable {
           );
         if (this.#url === undefined) return undefined;
         const reply = await fetch(`${this.#url}/ready`, {
-          // Use a new connection: a kept-alive one may lead to a process that has ended.
+          // Use a new connection: a keep-alive connection may still lead to a node process that has exited.
           keepalive: false,
           signal: AbortSignal.timeout(ASK_MS_MAX),
         }).catch(() => undefined);
@@ -115,10 +115,10 @@ export class NodeProcess implements AsyncDisposable {
       const { url } = JSON.parse(line) as { readonly url?: unknown };
       if (typeof url === "string") this.#url = url;
     } catch {
-      // The line is not from an Ayder node: another program was specified, and it will never become ready.
+      // The log line is not from an Ayder node: the user specified another program, which will never become ready.
     }
   }
 }
 
-/** Starts a node and returns at once. */
+/** Starts a node as a child process, without waiting until it is ready. */
 export const startNode = (settings: NodeSettings): NodeProcess => new NodeProcess(settings);

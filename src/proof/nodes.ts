@@ -9,7 +9,7 @@ import type { Scratch } from "./scratch.ts";
 const SAME_MS_MAX = 60_000;
 const STABLE_PAUSE_MS = 20;
 
-/** Small segments, so that even a short test fills several of them, and kills can hit any step of that. */
+/** The nodes get small segments, so that even a short crash test fills several, and a kill can hit any step of a segment rollover. */
 const SETTINGS: Readonly<Record<string, string>> = {
   RF_SEGMENT_BYTES: "1048576",
   RF_BODY_BYTES_MAX: "524288",
@@ -72,7 +72,7 @@ export class ProvedNode {
     this.#process?.kill();
   }
 
-  /** Resolves when the process has exited. */
+  /** Resolves when the node's process has exited. */
   async gone(): Promise<void> {
     await this.#process?.exited;
   }
@@ -169,7 +169,7 @@ function freePort(host: string): number {
       using _listener = Bun.listen({ hostname: host, port, socket: { data: () => undefined } });
       return port;
     } catch (error) {
-      // The port is in use, or the address cannot be used.
+      // Listening failed: the port is in use, or the loopback address cannot be used.
       if (triesLeft === 0) throw error;
     }
   }

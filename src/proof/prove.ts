@@ -1,4 +1,4 @@
-// Runs a whole crash test: it starts the nodes, runs two rounds and creates the report. `Ledger` detects the faults.
+// Runs a whole crash test: it starts the nodes, runs two rounds and creates the report. `Ledger` detects the violated guarantees.
 
 import { Ledger } from "./ledger.ts";
 import { Nodes } from "./nodes.ts";
@@ -12,21 +12,21 @@ const TOKEN_BYTES = 24;
 
 /** The options of a crash test. */
 export interface ProofOptions {
-  /** Number of nodes: 1, 3 or 5. */
+  /** Number of nodes in the crash test: 1, 3 or 5. */
   readonly nodes: number;
   /** The executable under test, with its first arguments. */
   readonly program: readonly string[];
   /** Environment variables for every node. The crash test adds the node's Ayder settings to them. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
-  /** Whether to keep the temporary directory. */
+  /** Whether to keep the crash test's temporary directory after the test. */
   readonly isKept?: boolean;
-  /** Interrupts the test. */
+  /** Aborting this signal interrupts the crash test. */
   readonly signal?: AbortSignal;
   readonly progress: (step: ProofStep) => void;
 }
 
-/** Runs a crash test. Never throws: the report contains any error. No process remains in any case. */
+/** Runs a crash test. Never throws: the report contains any error. Never leaves a node process running. */
 export async function prove(options: ProofOptions): Promise<ProofReport> {
   const startedMs = performance.now();
   const ledger = new Ledger(PARTITIONS);
@@ -53,11 +53,11 @@ export async function prove(options: ProofOptions): Promise<ProofReport> {
     for (let round = 1; round <= ROUNDS; round++) rounds.push(await run.round(round));
     if (count > 1) states = await run.compare();
   } catch (thrown) {
-    // Report the original cause instead of an error that resulted from it.
+    // If the crash test was aborted, report the reason of the abort instead of an error that resulted from it.
     const cause = signal.aborted ? signal.reason : thrown;
     message = cause instanceof Error ? cause.message : String(cause);
   } finally {
-    // Stops everything that still waits for a node.
+    // Abort all tasks of the crash test that still wait for a node.
     stopping.abort(new Error("The crash test is over"));
     clearTimeout(bound);
     options.signal?.removeEventListener("abort", leave);

@@ -1,5 +1,5 @@
-// One consumer per partition, all in the same group. Each reads from the committed offset, commits the last record that it
-// got, and repeats this. After each kill it records the last commit and the offset at which it continues.
+// The crash test's consumers: one per partition, all in the same group. Each repeatedly reads from the committed offset and
+// commits the last record that it got. After each kill of a node, it notes its last commit and the offset at which it resumes.
 
 import type { Ledger, ReadRecord } from "./ledger.ts";
 import type { Route } from "./route.ts";
@@ -8,12 +8,12 @@ const PAGE_RECORDS = 100;
 const WAIT_MS = 100;
 const PAUSE_MS = 5;
 
-/** The committed offset before a kill, and the first offset consumed after it. */
+/** A consumer's committed offset before a node was killed, and the first offset that it consumed afterwards. */
 export interface Resumption {
   readonly partition: number;
-  /** The last acknowledged commit before the kill; undefined for none. */
+  /** The last offset commit that was acknowledged before the node was killed; undefined if there was none. */
   readonly lastCommitted: number | undefined;
-  /** A commit that was in flight at the time of the kill: it may have been stored. */
+  /** An offset commit that was in flight when the node was killed: it may or may not have been stored. */
   readonly inDoubt: number | undefined;
   readonly firstConsumed: number;
 }
@@ -27,7 +27,7 @@ export interface ReaderTask {
   readonly signal: AbortSignal;
 }
 
-/** The consumer of one partition. */
+/** The crash test's consumer of one partition. */
 export class Reader {
   readonly partition: number;
   readonly #task: ReaderTask;
@@ -42,17 +42,17 @@ export class Reader {
     this.#task = task;
   }
 
-  /** Whether the reader has committed an offset. */
+  /** Whether this consumer of the crash test has committed an offset. */
   get hasCommitted(): boolean {
     return this.#committed >= 0;
   }
 
-  /** Where the reader resumed after the last kill; undefined until it has resumed. */
+  /** The offset at which the consumer resumed after the last kill of a node; undefined until it has resumed. */
   get resumption(): Resumption | undefined {
     return this.#resumption;
   }
 
-  /** Marks the time at which the node is killed. */
+  /** Tells the consumer that a node is being killed now, so that it notes the offset at which it resumes. */
   mark(): void {
     this.#isMarked = true;
     this.#resumption = undefined;
@@ -62,7 +62,7 @@ export class Reader {
     this.#isStopping = true;
   }
 
-  /** Consumes until `stop` is called. */
+  /** Consumes records and commits offsets until `stop` is called. */
   async run(): Promise<void> {
     this.#isStopping = false;
     using route = this.#task.newRoute();
@@ -78,7 +78,7 @@ export class Reader {
     const { topic, group, ledger } = this.#task;
     const { client } = route;
     if (client === undefined) return undefined;
-    // Records that were requested before the kill do not show where the group resumes after the kill.
+    // Records that were requested before a node was killed do not show where the consumer group resumes afterwards.
     const isFirst = this.#isMarked;
     const committed = this.#committed;
     const asked = this.#asked;

@@ -2,35 +2,35 @@
 
 import type { FaultCounts } from "./ledger.ts";
 
-/** One kill and its consequences. Times are in milliseconds. */
+/** The report of one round of a crash test: one kill of a node and its consequences. Times are in milliseconds. */
 export interface RoundReport {
   readonly round: number;
   readonly killed: string;
   /** Number of records that had been acknowledged in all rounds when the node was killed. */
   readonly acknowledged_records_at_kill: number;
-  /** Number of requests without a reply because of the kill. */
+  /** Number of write requests that got no reply because the node was killed. */
   readonly unanswered_writes: number;
-  /** Unanswered requests with an idempotency key, which were sent again; and how many of them had already been stored. */
+  /** Number of unanswered writes that were retried with their idempotency key, and how many of them had already been stored. */
   readonly retried_writes: number;
   readonly duplicates_answered: number;
-  /** Acknowledged requests that were sent again with their idempotency key. The reply must have their first offset. */
+  /** Number of acknowledged writes that were sent again with their idempotency key. Each reply must have the original offset. */
   readonly repeated_writes: number;
-  /** Milliseconds from the restart of the process until the node was ready. */
+  /** Milliseconds from the restart of the killed node until it was ready. */
   readonly ready_ms: number;
-  /** Milliseconds from the kill until the reply to the first write that was sent after it. */
+  /** Milliseconds from the kill of a node until the reply to the first write that was sent after the kill. */
   readonly next_write_ms: number;
   readonly partitions: readonly {
     readonly partition: number;
     readonly last_committed_offset: number | null;
-    /** The offset of a group commit that got no reply because of the kill, and so may or may not be stored. */
+    /** The offset of a group commit that got no reply because the node was killed, and so may or may not be stored. */
     readonly commit_in_doubt: number | null;
     readonly first_consumed_offset: number;
   }[];
-  /** Number of acknowledged records that were checked after this round, including those of earlier rounds. */
+  /** Number of acknowledged records that were checked after this round of the crash test, including those of earlier rounds. */
   readonly records_checked: number;
 }
 
-/** The state hash of a node, with the log index at which it was taken. */
+/** The hash of a node's replicated state, with the log index at which the hash was taken. */
 export interface StateReport {
   readonly node: string;
   readonly applied_index: number;
@@ -49,14 +49,14 @@ export interface ProofReport {
   readonly faults: FaultCounts;
   /** Descriptions of the first violations that the crash test found. */
   readonly fault_details: readonly string[];
-  /** The state hash of each node at the end. */
+  /** The hash of each node's replicated state at the end of the crash test. */
   readonly state_hashes: readonly StateReport[];
   readonly elapsed_ms: number;
-  /** Why the test could not be completed. */
+  /** Why the crash test could not be completed. */
   readonly message?: string;
 }
 
-/** The report as text for a terminal. */
+/** Formats the crash test's report as text for a terminal. */
 export function describeProof(report: ProofReport): string {
   const { rounds, nodes, faults } = report;
   const lines = [

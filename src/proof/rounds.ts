@@ -1,5 +1,5 @@
-// The rounds of a crash test: writers write and readers commit, a node is killed meanwhile, they continue, and after they
-// have stopped, the test checks every acknowledged record.
+// The rounds of a crash test. In each round, writers produce and consumers commit while a node is killed. The clients continue
+// for a while and then stop, and the test checks every acknowledged record.
 
 import type { Client } from "./client.ts";
 import type { Ledger, ReadRecord } from "./ledger.ts";
@@ -15,19 +15,19 @@ export const PARTITIONS = 4;
 const TOPIC = "proof";
 const GROUP = "readers";
 const WRITERS = 8;
-/** Minimum number of acknowledged requests before a kill, and the largest random addition to it. */
+/** Minimum number of acknowledged writes before the crash test kills a node, and the largest random addition to that number. */
 const ANSWERS_BEFORE_MIN = 600;
 const ANSWERS_BEFORE_SPREAD = 400;
-/** Number of acknowledged requests after the restart, before the round ends. */
+/** Number of writes that must be acknowledged after the killed node's restart, before a round of the crash test ends. */
 const ANSWERS_AFTER = 200;
-/** Number of acknowledged requests that are sent again with their idempotency keys after each round. */
+/** Number of acknowledged writes that the crash test sends again with their idempotency keys after each round. */
 const REPEATED = 40;
 const STEP_MS_MAX = 60_000;
 
 /** A progress event of a crash test: the step that it has reached. */
 export interface ProofStep {
   readonly step: "start" | "write" | "kill" | "restart" | "check" | "compare";
-  /** Number of the round; 0 before the first. */
+  /** Number of the crash test's current round; 0 before the first round. */
   readonly round: number;
   readonly text: string;
   readonly elapsed_ms: number;
@@ -44,7 +44,7 @@ export interface RoundsTask {
   readonly progress: (step: ProofStep) => void;
 }
 
-/** The kill of one round: after how many acknowledgements, of which node, when, and how long until a write succeeded. */
+/** The kill in one crash test round: after how many acknowledgements, of which node, when, and how long until a write succeeded. */
 interface Kill {
   readonly after: number;
   node: ProvedNode | undefined;
@@ -73,7 +73,7 @@ export class Rounds {
     );
   }
 
-  /** Starts the nodes and creates the topic. */
+  /** Starts the crash test's nodes and creates its topic. */
   async start(): Promise<void> {
     const { nodes, signal } = this.#task;
     const { length: count } = nodes.all;
@@ -219,7 +219,7 @@ export class Rounds {
     }
   }
 
-  /** Tries one node after the other until one answers. */
+  /** Sends a request to one node after the other until a node answers. */
   async #anywhere<T>(
     what: string,
     ask: (client: Client, route: Route) => Promise<T | undefined>,

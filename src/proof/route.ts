@@ -1,8 +1,8 @@
-// Selects the node for the next request: the leader if a reply named it, otherwise the next running node.
+// Selects the node for a crash test client's next request: the leader if a reply named it, otherwise the next running node.
 
 import { Client } from "./client.ts";
 
-/** The connection of one client, to one node at a time. */
+/** The connection of one crash test client. It leads to one node at a time, and switches nodes after a failure. */
 export class Route implements Disposable {
   readonly #urls: () => readonly string[];
   readonly #token: string;
@@ -14,7 +14,7 @@ export class Route implements Disposable {
     this.#token = token;
   }
 
-  /** The client for the next request; undefined while no node is running. */
+  /** The HTTP client of the node that gets the next request; undefined while no node is running. */
   get client(): Client | undefined {
     if (this.#client === undefined) {
       const [url] = this.#urls();

@@ -9,12 +9,12 @@ const DIRECTORY_MODE = 0o700;
 /** A directory that is deleted when it is no longer needed. */
 export interface Scratch extends Disposable {
   readonly path: string;
-  /** Creates a subdirectory and returns its path. */
+  /** Creates a subdirectory of the temporary directory and returns its path. */
   readonly directory: (name: string) => string;
 }
 
 /**
- * Creates a directory with a random name.
+ * Creates a temporary directory with a random name.
  * @param options.isKept Keep the directory for a later inspection.
  */
 export function makeScratch(purpose: string, options: { readonly isKept?: boolean } = {}): Scratch {
@@ -22,7 +22,7 @@ export function makeScratch(purpose: string, options: { readonly isKept?: boolea
   const path = mkdtempSync(join(tmpdir(), `ayder-${purpose}-`));
   const remove = (): void => rmSync(path, { recursive: true, force: true });
   const isKept = options.isKept === true;
-  // Also delete it when the process exits before `dispose` is called.
+  // Also delete the temporary directory if the process exits before `dispose` is called.
   if (!isKept) process.on("exit", remove);
   return {
     path,

@@ -1,4 +1,4 @@
-// Several concurrent writers, each with one request in flight: single records and batches, with and without idempotency
+// The crash test's concurrent writers, each with one request in flight: single records and batches, with and without idempotency
 // keys. Without a reply, a request with a key is retried until it is answered. A request without a key is not retried.
 
 import type { Ledger, Placement, WriteRequest } from "./ledger.ts";
@@ -7,9 +7,9 @@ import type { Route } from "./route.ts";
 const BATCH_RECORDS_MAX = 20;
 const BATCH_SHARE = 0.3;
 const KEYED_SHARE = 0.5;
-/** Share of requests that let the node select the partition. */
+/** Fraction of the crash test's writes that let the node select the partition. */
 const UNPLACED_SHARE = 0.2;
-/** Milliseconds before the next attempt. */
+/** Milliseconds that a writer waits before it retries a request. */
 const PAUSE_MS = 5;
 
 /** Request counts, summed over all writers of a crash test. */
@@ -35,7 +35,7 @@ export interface WriterTask {
   readonly acknowledged: (url: string, sentMs: number) => void;
 }
 
-/** An acknowledged request and where it was stored. */
+/** An acknowledged write request, and the partition and offset at which it was stored. */
 interface Kept {
   readonly request: WriteRequest;
   readonly placement: Placement;
@@ -57,20 +57,20 @@ export class Writers {
     return { ...this.#counts };
   }
 
-  /** Writes over `writers` connections until `stop` is called. Resolves when all have finished their last request. */
+  /** Writes over `writers` connections until `stop` is called. Resolves when every writer has finished its last request. */
   async run(writers: number): Promise<void> {
     this.#isStopping = false;
     await Promise.all(Array.from({ length: writers }, (_, writer) => this.#write(writer)));
   }
 
-  /** Lets each writer finish its current request. */
+  /** Stops the crash test's writers. Each writer still finishes its current request. */
   stop(): void {
     this.#isStopping = true;
   }
 
   /**
    * Sends `count` acknowledged requests again with their idempotency keys, and checks that their offsets are unchanged.
-   * Returns their number.
+   * Returns the number of repeated requests.
    */
   async repeat(count: number): Promise<number> {
     const { topic, ledger, newRoute, signal } = this.#task;
@@ -121,7 +121,7 @@ export class Writers {
     };
   }
 
-  /** Sends a request until its outcome is known or must remain unknown. Undefined: it was not acknowledged. */
+  /** Sends a write until its outcome is known or must remain unknown. Returns undefined if the write was not acknowledged. */
   async #deliver(route: Route, request: WriteRequest): Promise<Placement | undefined> {
     const { topic, ledger, signal } = this.#task;
     let wasUnanswered = false;
@@ -136,7 +136,7 @@ export class Writers {
       const outcome = await client.produce(topic, request);
       if (outcome.kind === "done") {
         this.#counts.acknowledged += 1;
-        // A duplicate was already stored by the first attempt; otherwise this attempt stored it.
+        // If the node reports a retried write as a duplicate, an earlier attempt without a reply had already stored it.
         if (wasUnanswered && outcome.value.isDuplicate) this.#counts.duplicates += 1;
         this.#task.acknowledged(client.url, sentMs);
         ledger.acknowledge(request, outcome.value);

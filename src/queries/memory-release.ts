@@ -1,14 +1,14 @@
-// Returns the memory that queries have left in the node: garbage from many reads, and compiled code. A busy node collects its
-// garbage by itself, and needs its compiled code. An idle node would keep both for a long time.
+// Frees the memory that queries have left behind in the node: garbage from many reads, and JIT-compiled code. A busy node
+// collects its garbage by itself, and needs its compiled code. An idle node would keep both for a long time.
 
 import { heapSize } from "bun:jsc";
 
-/** A node that uses less than this share of one processor is idle. */
+/** A node that uses less than this share of one processor counts as idle, and may release memory. */
 const IDLE_SHARE_MAX = 0.05;
-/** A full collection stops the event loop for a time that grows with the heap. Larger heaps are collected in the background. */
+/** Largest heap for a blocking garbage collection, whose pause grows with the heap. Larger heaps are collected in the background. */
 const HEAP_BYTES_MAX = 96 << 20;
 
-/** What `MemoryRelease` needs of the runtime. */
+/** The functions of the JavaScript runtime that `MemoryRelease` needs to free memory after queries. */
 interface Runtime {
   /** Milliseconds of processor time that the process has used. */
   usedMs(): number;
@@ -26,11 +26,11 @@ const BUN: Runtime = {
   },
   heapBytes: heapSize,
   collect: () => Bun.gc(false),
-  // Bun marks this function as deprecated, but has no other that drops compiled code.
+  // Bun marks `Bun.shrink` as deprecated, but has no other function that drops JIT-compiled code.
   shrink: () => Bun.shrink(),
 };
 
-/** Releases memory once, some time after the last query. */
+/** Releases the node's unused memory once, some time after the last query. */
 export class MemoryRelease {
   readonly #delayMs: number;
   readonly #runtime: Runtime;
@@ -41,7 +41,7 @@ export class MemoryRelease {
     this.#runtime = runtime;
   }
 
-  /** The last running query has ended: starts the delay. */
+  /** Starts the delay until memory is released. Called when the last running query has ended. */
   schedule(): void {
     this.cancel();
     const runtime = this.#runtime;
@@ -53,7 +53,7 @@ export class MemoryRelease {
     }, this.#delayMs).unref();
   }
 
-  /** Cancels the release, because a query begins or the node stops. */
+  /** Cancels the scheduled release of memory, because a query begins or the node stops. */
   cancel(): void {
     clearTimeout(this.#timer);
   }

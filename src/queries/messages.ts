@@ -12,13 +12,13 @@ const LENGTHS_BYTES = 8;
 
 /** A message from a query process to the node. */
 export type Question =
-  /** The process has started, and waits for its first request. */
+  /** The query process has started, and waits for its first request. */
   | { readonly ask: "start" }
   /** Asks the node for the offset ranges to load for these SQL tables. */
   | { readonly ask: "tables"; readonly names: readonly string[] }
   /**
-   * Asks for the records of a partition from an offset on. The body of the answer is a chunk of records. The chunk can also have
-   * the next records of other partitions, which the node comes across while it reads.
+   * Asks the node for a partition's records from an offset on. The body of the answer is a chunk of records. The chunk can
+   * also have the next records of other partitions, which the node comes across while it reads.
    */
   | {
       readonly ask: "records";
@@ -32,10 +32,10 @@ export type Question =
     }
   /** Asks the node to send the message body, a chunk of the reply, to the client. */
   | ({ readonly ask: "send" } & Coverage)
-  /** The final message of a request: its body is the last chunk of the reply, unless the request is refused. */
+  /** The query process's final message for a request: its body is the last chunk of the reply, unless the request is refused. */
   | ({ readonly ask: "end"; readonly refusal?: Refusal; readonly failure?: string } & Coverage);
 
-/** Whether a reply covers all readable records. It is known before the first part of a reply. */
+/** Whether a query's result covers all readable records of its topics. This is known before the first chunk of the reply. */
 export interface Coverage {
   readonly covers?: "all" | "page";
 }
@@ -46,14 +46,14 @@ export type Instruction =
   | { readonly answer: unknown }
   | { readonly drop: true };
 
-/** A received message. */
+/** A message that the node or a query process has received from the other side. */
 export interface Message<Head> {
   readonly head: Head;
-  /** The body of the message. Valid until the next message is received. */
+  /** The binary body of a message between node and query process. Valid until the next message is received. */
   readonly body: Uint8Array;
 }
 
-/** Builds messages in a buffer that is reused. */
+/** Builds the messages between a node and a query process in a reused buffer. */
 export class MessageWriter<Head> {
   /** The buffer of the message that is being built. Write the message's body here, then call `end`. */
   readonly bytes = new ByteWriter(LENGTHS_BYTES);
@@ -62,7 +62,7 @@ export class MessageWriter<Head> {
     this.discard();
   }
 
-  /** Completes the message. @returns its bytes, valid until something is written to the next one. */
+  /** Completes the message being built. @returns its bytes, which are valid until something is written to the next message. */
   end(head: Head): Uint8Array {
     const { bytes } = this;
     const text = encodeText(writeJson(head as Json));
@@ -79,11 +79,11 @@ export class MessageWriter<Head> {
   }
 }
 
-/** Collects received bytes, and divides them into messages. */
+/** Collects the bytes received from a node or query process, and splits them into messages. */
 export class MessageReader<Head> {
   #bytes = new Uint8Array(LENGTHS_BYTES);
   #length = 0;
-  /** Size in bytes of the message that was returned last. */
+  /** Size in bytes of the message that `take` returned last, which is still in the receive buffer. */
   #taken = 0;
 
   /** The free part of the receive buffer. After writing to it, call `received` with the number of bytes. */
@@ -95,14 +95,14 @@ export class MessageReader<Head> {
     this.#length += count;
   }
 
-  /** Adds a copy of received bytes. */
+  /** Copies received bytes into the receive buffer. */
   add(piece: Uint8Array): void {
     this.#reserve(this.#length + piece.length);
     this.#bytes.set(piece, this.#length);
     this.#length += piece.length;
   }
 
-  /** The next message. Undefined: more bytes must be received first, and there is memory for at least one. */
+  /** Returns the next complete message. Undefined: more bytes must be received first, and the buffer has room for at least one byte. */
   take(): Message<Head> | undefined {
     this.#bytes.copyWithin(0, this.#taken, this.#length);
     this.#length -= this.#taken;

@@ -1,6 +1,6 @@
-// Runs SQL statements, queries and joins in processes of their own. Statements, schemas and records are untrusted, and a child
-// process can be killed without harm to the node. The node sends it records as bytes, and passes its reply on to the client. This
-// module does not know where records come from: `http` reads them.
+// Runs SQL statements, queries and joins in child processes. Statements, schemas and records are untrusted, and a child
+// process can be killed without harm to the node. The node sends the process records as bytes, and passes its reply on to
+// the client. This module does not know where records come from: `http` reads them.
 
 export { QUERY_PROCESS_COMMAND } from "./query-process.ts";
 export {

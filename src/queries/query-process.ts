@@ -14,7 +14,7 @@ import {
 /** The internal subcommand of `ayder` that starts a query process. Only the node uses it. */
 export const QUERY_PROCESS_COMMAND = "run-queries";
 
-/** Makes Bun end the process when its parent process ends, even if it is computing. */
+/** Makes Bun end a query process when its parent, the node, ends, even in the middle of a computation. */
 const ENVIRONMENT = { BUN_FEATURE_FLAG_NO_ORPHANS: "1" };
 
 /** The nice value of a long-running query process. The node, at 0, gets ten times as much CPU time. */
@@ -22,18 +22,18 @@ const LOW_PRIORITY = 10;
 
 const ignore = (): void => undefined;
 
-/** One query process. It runs one request at a time. */
+/** The node's handle for one child process that runs queries, one request at a time. */
 export class QueryProcess {
   readonly #child: Bun.Subprocess<"pipe", "pipe", "ignore">;
   readonly #replies: ReadableStreamDefaultReader<Uint8Array>;
   readonly #reader = new MessageReader<Question>();
   readonly #writer = new MessageWriter<Instruction>();
-  /** Whether the process was killed or has ended by itself. */
+  /** Whether the query process was killed or has exited by itself. */
   hasEnded = false;
-  /** Whether the process has a low priority. */
+  /** Whether the CPU priority of the query process was lowered. */
   isSlow = false;
 
-  /** @param program The command line of this program. */
+  /** @param program The command line that starts this program. The query process is started with it. */
   constructor(program: readonly string[]) {
     this.#child = Bun.spawn([...program, QUERY_PROCESS_COMMAND], {
       cwd: "/",
@@ -55,7 +55,7 @@ export class QueryProcess {
     return this.#writer.bytes;
   }
 
-  /** Bytes of memory that the process has for itself; 0 when it has ended. */
+  /** Bytes of private memory of the query process; 0 when the process has ended. */
   get memoryBytes(): number {
     try {
       const status = readFileSync(`/proc/${this.#child.pid}/status`, "latin1");
@@ -65,20 +65,20 @@ export class QueryProcess {
     }
   }
 
-  /** Gives the process less processor time than the node. This cannot be undone. */
+  /** Lowers the CPU priority of the query process below that of the node. This cannot be undone. */
   slowDown(): void {
     if (this.isSlow || this.hasEnded) return;
     this.isSlow = true;
     try {
-      // A priority belongs to a thread. New threads inherit it.
+      // On Linux each thread has its own CPU priority, so set it for all threads. New threads inherit the priority of their creator.
       for (const thread of readdirSync(`/proc/${this.#child.pid}/task`))
         setPriority(Number(thread), LOW_PRIORITY);
     } catch {
-      // The process or one of its threads has just ended.
+      // The query process or one of its threads has just ended, so its priority no longer matters.
     }
   }
 
-  /** How the process ended, for the log. */
+  /** The exit code or signal with which the query process ended, for a log message. */
   async ending(): Promise<{ readonly code: number | null; readonly signal: string | null }> {
     await this.#child.exited;
     const { exitCode, signalCode } = this.#child;
@@ -92,11 +92,11 @@ export class QueryProcess {
       for (const sent of [stdin.write(this.#writer.end(instruction)), stdin.flush()])
         if (sent instanceof Promise) sent.catch(ignore);
     } catch {
-      // The process has ended, which `ask` will notice.
+      // Ignore the failed write: the query process has ended, which `ask` will notice.
     }
   }
 
-  /** Waits until the process has started. False: it could not. */
+  /** Waits until the query process has started. Returns false if it could not start. */
   async hasStarted(): Promise<boolean> {
     return (await this.#next()) !== undefined;
   }
@@ -117,7 +117,7 @@ export class QueryProcess {
     }
   }
 
-  /** Ends the process at once. */
+  /** Kills the query process at once. */
   kill(): void {
     this.hasEnded = true;
     this.#child.kill("SIGKILL");

@@ -14,7 +14,7 @@ import type { TableSource } from "./sql-request.ts";
 
 type Asked<Kind extends Question["ask"]> = Extract<Question, { readonly ask: Kind }>;
 
-/** The records that a process asks for. */
+/** The records that a query process asks the node for. */
 export type WantedRecords = Asked<"records">;
 
 /** The callbacks through which a running query gets records from the node and sends its reply. */
@@ -26,19 +26,19 @@ export interface QueryHost {
     wanted: WantedRecords,
     into: ByteWriter,
   ): Refusal | undefined | Promise<Refusal | undefined>;
-  /** Sends a part of the reply. Resolves when the client is ready for more; false when it has disconnected. */
+  /** Sends a chunk of the query's reply. Resolves when the client is ready for more; with false if it has disconnected. */
   send(piece: Uint8Array, coverage: Coverage): Promise<boolean>;
 }
 
-/** A query to run. */
+/** A query, join or SQL statement to run in a child process. */
 export interface Query {
   readonly request: Extract<Instruction, { readonly run: unknown }>["run"];
   /** The query or join and its decoding options (`StreamDetails`), as JSON text. */
   readonly details?: string;
   readonly host: QueryHost;
-  /** Milliseconds that the query may take, including the wait for a process. */
+  /** Milliseconds that the query may take, including the wait for a free query process. */
   readonly timeMsMax: number;
-  /** Aborted when the client disconnects. */
+  /** Aborted when the client of the query disconnects. */
   readonly signal: AbortSignal;
 }
 
@@ -50,13 +50,13 @@ export interface Ending extends Coverage {
 /** Why a query ended early. `time_ms` and `memory_bytes` name the limit that it exceeded. */
 type Interruption = "time_ms" | "memory_bytes" | "client_gone" | "node_stopping" | "crash";
 
-/** A query that runs or waits for a process. */
+/** A query that is running, or waits for a free query process. */
 interface Run {
   process: QueryProcess | undefined;
   interruption: Interruption | undefined;
-  /** Ends the wait for a process. */
+  /** Ends the query's wait for a free process. */
   wake: () => void;
-  /** When the process got the query, as `performance.now()`. */
+  /** When the query was handed to its process, as `performance.now()`. */
   startMs: number;
 }
 
@@ -66,7 +66,7 @@ export class QueryProcesses {
   readonly #logger: Logger;
   readonly #processesMax: number;
   readonly #memoryBytesMax: number;
-  /** Free processes, with the timers that end them. */
+  /** Idle query processes, each with the timer that stops it. */
   readonly #idle = new Map<QueryProcess, ReturnType<typeof setTimeout>>();
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
@@ -75,7 +75,7 @@ export class QueryProcesses {
   readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   #watch: ReturnType<typeof setInterval> | undefined;
   #isStopped = false;
-  /** Number of queries since the start. */
+  /** Number of queries since the node started. */
   #queries = 0;
   /** Number of queries that ended early, by reason. */
   readonly #interrupted: Record<Interruption, number> = {
@@ -86,12 +86,12 @@ export class QueryProcesses {
     crash: 0,
   };
 
-  /** @param options.program The command line of this program. */
+  /** @param options.program The command line that starts this program. Query processes are started with it. */
   constructor(options: {
     readonly program: readonly string[];
     readonly logger: Logger;
     readonly processesMax: number;
-    /** Bytes of memory that one process may take. */
+    /** Maximum bytes of memory that one query process may take. */
     readonly memoryBytesMax: number;
   }) {
     this.#program = options.program;
@@ -110,7 +110,7 @@ export class QueryProcesses {
     return this.#idle.size + this.#running.size + this.#starting.size;
   }
 
-  /** Runs a query. Resolves with the rest of the reply, after the parts that `host.send` got. */
+  /** Runs a query in a child process. Resolves with the last chunk of the reply; earlier chunks go to `host.send`. */
   async run(query: Query): Promise<Result<Ending, Refusal>> {
     const { timeMsMax, signal } = query;
     this.#queries += 1;
@@ -148,7 +148,7 @@ export class QueryProcesses {
     }
   }
 
-  /** Ends all processes. Running queries fail. */
+  /** Kills all query processes. Running queries fail. */
   stop(): void {
     this.#isStopped = true;
     this.#memory.cancel();
@@ -162,7 +162,7 @@ export class QueryProcesses {
   }
 
   /**
-   * Answers the messages of a query process until it has finished. Undefined: the process has ended.
+   * Answers the messages of a query process until its query has finished. Returns undefined if the process has exited.
    * @param onResult Called when the process has a complete result, and begins to send it.
    */
   async #converse(
@@ -225,7 +225,7 @@ export class QueryProcesses {
     }
   }
 
-  /** Gives a query a process. Waits when none is free. */
+  /** Assigns a child process to a query. Waits when no process is free. */
   async #takeProcess(run: Run): Promise<void> {
     if (this.#isStopped) run.interruption ??= "node_stopping";
     if (run.interruption !== undefined) return;
@@ -245,8 +245,8 @@ export class QueryProcesses {
   }
 
   /**
-   * Starts a process if a query needs one and the limit allows it. It belongs to no query until it has started: on a busy
-   * machine that may take longer than the first query can wait.
+   * Starts a query process if a query needs one and the limit allows it. The process belongs to no query until it has
+   * started: on a busy machine that may take longer than the first query can wait.
    */
   #startProcess(): void {
     const isNeeded = this.#waiting.size > this.#starting.size;
@@ -270,7 +270,7 @@ export class QueryProcesses {
     for (const run of this.#waiting) this.#interrupt(run, "crash");
   }
 
-  /** Gives a free process to the next query, or keeps it for a while. */
+  /** Gives a free query process to the next waiting query, or keeps it in the idle pool for a while. */
   #offer(process: QueryProcess): void {
     const [next] = this.#waiting;
     if (next !== undefined) {

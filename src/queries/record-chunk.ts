@@ -3,7 +3,10 @@
 import { type ByteWriter, viewOf } from "../lib/bytes.ts";
 import type { RecordSlice } from "../model/record.ts";
 
-/** Bytes before each slice: first offset f64, time f64, count u32, length u32, partition u32, and four that are not used. */
+/**
+ * Header bytes before each run of records sent to a query process: first offset f64, time f64, count u32, length u32,
+ * partition u32, and four unused bytes.
+ */
 const SLICE_HEADER_BYTES = 32;
 
 /** Consecutive encoded records from the log, with their partition number. */

@@ -1,17 +1,17 @@
-// An SQL statement, as the node hands it to a process, and where the process finds the records of its tables.
+// An SQL statement as the node hands it to a query process, and the offset ranges from which the process loads its tables.
 
 import type { Decoders } from "../streams/mod.ts";
 
 /** The output formats of a query result. */
 export type ReplyForm = "json" | "lines" | "csv";
 
-/** A statement to run. */
+/** An SQL statement for a query process to run. */
 export interface SqlRequest {
   readonly kind: "sql";
   readonly sql: string;
   readonly params: readonly (string | number | bigint | boolean | null)[];
   readonly form: ReplyForm;
-  /** Maximum bytes of memory that the tables may take. */
+  /** Maximum bytes of memory that the tables of the SQL statement may take. */
   readonly tableBytesMax: number;
 }
 
@@ -27,11 +27,11 @@ export interface TableSource {
   readonly ranges: readonly PartitionRange[];
   /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
   readonly sinceMs?: number;
-  /** Whether the ranges are all readable records of the topic. */
+  /** Whether the SQL table's offset ranges cover all readable records of the topic. */
   readonly isWhole: boolean;
-  /** Approximate number of bytes of the records. */
+  /** Approximate bytes of the records that are loaded into the SQL table. */
   readonly bytes: number;
-  /** How to decode the records. Undefined: they are shown as they are. */
+  /** How to decode the record values for the SQL table. Undefined: they are loaded as they are. */
   readonly decode?: Decoding;
 }
 

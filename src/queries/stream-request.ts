@@ -1,4 +1,4 @@
-// A query or a join, as the node hands it to a process.
+// A query or a join, as the node hands it to a query process.
 
 import type { compileJoin, compileQuery } from "../streams/mod.ts";
 import type { Decoding, PartitionRange } from "./sql-request.ts";
@@ -10,24 +10,24 @@ export interface StreamSource {
   /** The partition that the client asked to read; `*` for all. */
   readonly partition?: number | "*";
   readonly ranges: readonly PartitionRange[];
-  /** Whether the ranges begin at the first readable record of every partition. */
+  /** Whether the query's offset ranges begin at the first readable record of every partition. */
   readonly isFromStart: boolean;
-  /** Maximum number of records to read, if the request sets a limit. */
+  /** Maximum number of records that the query reads, if the request sets a limit. */
   readonly recordsMax?: number;
 }
 
 /** A query or a join to run. `StreamDetails` follow as the body of the message. */
 export interface StreamRequest {
   readonly kind: "query" | "join";
-  /** Whether the reply has a line per row instead of one JSON object. */
+  /** Whether the query's reply is NDJSON, with a line per row, instead of one JSON object. */
   readonly isLines: boolean;
-  /** One source for a query; the left and the right one for a join. */
+  /** The input topics: one for a query; the left and the right input for a join. */
   readonly sources: readonly StreamSource[];
 }
 
 /** The client-supplied parts of a query or join: its definition and its decoding options. */
 export interface StreamDetails<Spec = Parameters<typeof compileQuery | typeof compileJoin>[0]> {
   readonly spec: Spec;
-  /** How to decode the records of each source; null: they are JSON. */
+  /** How to decode the records of each input topic of a query or join; null: the records are JSON. */
   readonly decode: readonly (Decoding | null)[];
 }

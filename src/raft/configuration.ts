@@ -1,9 +1,9 @@
-// The members of a cluster, how they change, and what a majority of them has decided. Only one voter changes at a time
-// (dissertation §4.1). All functions are pure.
+// The Raft configuration: the members of a cluster, how they change, and what a majority of them has decided. Only one
+// voter changes at a time (Raft dissertation §4.1). All functions are pure.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
 
-/** The members of a cluster. Every list is sorted and has no duplicates. */
+/** A Raft configuration: the voters and learners of a cluster. Every list is sorted and has no duplicates. */
 export interface Configuration {
   readonly voters: readonly string[];
   /** Members that receive the log but do not vote. */
@@ -16,15 +16,15 @@ export interface ConfigurationChange {
   readonly nodeId: string;
 }
 
-/** Whether the node is a voter. */
+/** Whether a node is a voter in a Raft configuration. */
 export const isVoter = (configuration: Configuration, nodeId: string): boolean =>
   configuration.voters.includes(nodeId);
 
-/** All nodes that receive the log, sorted. */
+/** All nodes that receive the Raft log (voters and learners), sorted. */
 export const membersOf = (configuration: Configuration): string[] =>
   sorted(new Set([...configuration.voters, ...configuration.learners]));
 
-/** Applies changes of which at most one adds or removes a voter. Any old majority and any new one then share a node. */
+/** Applies membership changes, of which at most one adds or removes a voter. Any old majority and any new majority then share a node. */
 export function changeSimply(
   current: Configuration,
   changes: readonly ConfigurationChange[],
@@ -59,28 +59,25 @@ function applyChanges(
 
 const sorted = (nodeIds: ReadonlySet<string>): string[] => [...nodeIds].sort();
 
-/** The state of an election. */
+/** The outcome of a Raft election for its candidate, so far. */
 export type VoteOutcome = "pending" | "won" | "lost";
 
 /**
- * The highest index that a majority of the voters has. Raft §5.3: an entry is committed once it is stored on a majority.
- * Infinity if there are no voters, so that an empty set holds nothing back.
+ * The highest log index that a majority of the voters has stored. Raft §5.3: an entry is committed once it is stored on a
+ * majority. Infinity if there are no voters, so that an empty set holds nothing back.
  */
 export function majorityIndex(matchIndexes: readonly number[]): number {
   const descending = [...matchIndexes].sort((left, right) => right - left);
   return descending[Math.floor(descending.length / 2)] ?? Number.POSITIVE_INFINITY;
 }
 
-/** The highest index that a majority of the voters has. */
+/** The highest log index that a majority of the configuration's voters has stored. */
 export const quorumIndex = (
   { voters }: Configuration,
   matchOf: (nodeId: string) => number,
 ): number => majorityIndex(voters.map(matchOf));
 
-/**
- * The outcome of an election, given the answer of each voter; undefined for one that has not answered. Without voters the
- * election is won.
- */
+/** The outcome of an election, given the answer of each voter (undefined for a voter that has not answered). Without voters the election is won. */
 export function voteOutcome(
   { voters }: Configuration,
   voteOf: (nodeId: string) => boolean | undefined,

@@ -8,7 +8,7 @@ import { type Owed, promise, send } from "./ready.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 import { commitTo, drawTimeout, mayStand, type RaftState } from "./state.ts";
 
-/** Advances time by one tick. */
+/** Advances Raft's election and heartbeat timers by one tick. */
 export function tick(state: RaftState, owed: Owed, random: number): void {
   state.electionElapsedTicks += 1;
   if (state.role === "leader") {
@@ -40,7 +40,7 @@ function tickLeader(state: RaftState, owed: Owed): void {
   broadcastHeartbeat(state, owed);
 }
 
-/** Whether a majority has been heard from since the last check. Clears the `isActive` flags for the next check. */
+/** Whether the leader has heard from a majority since its last quorum check. Clears the `isActive` flags for the next check. */
 function hasActiveQuorum(state: RaftState): boolean {
   const outcome = voteOutcome(
     state.configuration,
@@ -50,7 +50,7 @@ function hasActiveQuorum(state: RaftState): boolean {
   return outcome === "won";
 }
 
-/** Starts an election, if this node may. It skips the pre-vote when the leader asked for the election (`isTransfer`). */
+/** Starts an election, if this node may be a candidate. Skips the pre-vote when the leader asked for the election (`isTransfer`). */
 export function stand(state: RaftState, owed: Owed, isTransfer: boolean): void {
   if (state.role === "leader" || !mayStand(state)) return;
   if (state.options.isPreVote && !isTransfer) {
@@ -128,12 +128,12 @@ function mayVoteFor(state: RaftState, message: VoteMessage): boolean {
   return isFree && isUpToDate;
 }
 
-/** Handles an answer to this node's request for votes. */
+/** Handles a voter's reply to this node's request for a vote or pre-vote. */
 export function takeVoteReply(state: RaftState, owed: Owed, reply: VoteReply): void {
   const isAsked =
     reply.kind === "voteReply"
       ? state.role === "candidate"
-      : // A granted pre-vote names the term that was asked for; any other answers an earlier request.
+      : // A granted pre-vote names the term that was asked for; a grant with another term is stale.
         state.role === "preCandidate" && (reply.isRejected || reply.term === state.term + 1);
   if (!isAsked) return;
   // An entry that the voter has committed is committed here too, if this log has the same entry (log matching).
@@ -142,13 +142,13 @@ export function takeVoteReply(state: RaftState, owed: Owed, reply: VoteReply): v
   noteVote(state, owed, reply.from, !reply.isRejected);
 }
 
-/** Notes the answer of one voter. Only its first answer counts. */
+/** Records one voter's reply in an election. Only the voter's first reply counts. */
 export function noteVote(state: RaftState, owed: Owed, from: string, isGranted: boolean): void {
   if (!state.votes.has(from)) state.votes.set(from, isGranted);
   countVotes(state, owed);
 }
 
-/** Counts the votes with the current configuration. */
+/** Counts the votes of an election against the current Raft configuration. */
 export function countVotes(state: RaftState, owed: Owed): void {
   if (state.role !== "candidate" && state.role !== "preCandidate") return;
   const outcome: VoteOutcome = voteOutcome(state.configuration, (voter) => state.votes.get(voter));

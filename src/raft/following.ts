@@ -1,17 +1,14 @@
-// The follower's side of replication: it takes over the leader's entries, and acknowledges them once they are durable.
+// The follower's side of Raft replication: the follower appends the leader's entries, and acknowledges them once they are durable.
 
 import { assert } from "../lib/assert.ts";
 import type { AppendMessage, HeartbeatMessage } from "./messages.ts";
 import { type Owed, send } from "./ready.ts";
 import { commitTo, type RaftState } from "./state.ts";
 
-/**
- * Handles an append (Raft figure 2, AppendEntries): accepts entries that fit the log, or says up to where the logs can
- * match.
- */
+/** Handles AppendEntries on a follower (Raft figure 2): accepts entries that match its log, or tells the leader up to where the two logs can match. */
 export function takeAppend(state: RaftState, owed: Owed, message: AppendMessage): void {
   const { prevIndex, prevTerm, lastIndex } = message;
-  // Committed entries equal the leader's. This append is an old one, or the leader probes lower than it has to.
+  // The follower's committed entries equal the leader's. So this AppendEntries is stale, or the leader probes lower than it has to.
   if (prevIndex < state.commitIndex) {
     answerMatch(state, owed, state.commitIndex);
     return;
@@ -58,13 +55,13 @@ function reject(state: RaftState, owed: Owed, message: AppendMessage): void {
   send(state, owed, { ...reply, isRejected: true, hintIndex: hint.index, hintTerm: hint.term });
 }
 
-/** Notes that entries up to `index` equal the leader's. Acknowledges them now if they are durable, else later (Raft §5.3). */
+/** Notes that the follower's log equals the leader's up to `index`. Acknowledges that now if it is durable, else later (Raft §5.3). */
 export function answerMatch(state: RaftState, owed: Owed, index: number): void {
   state.matchedIndex = Math.max(state.matchedIndex, index);
   if (state.durableIndex >= index) answer(state, owed, index);
 }
 
-/** Acknowledges entries that have become durable, as far as they are known to equal the leader's. */
+/** Acknowledges the follower's entries that have become durable, as far as they are known to equal the leader's. */
 export function answerPersisted(state: RaftState, owed: Owed): void {
   const index = Math.min(state.durableIndex, state.matchedIndex);
   if (state.role === "follower" && index > state.answeredIndex) answer(state, owed, index);
@@ -78,7 +75,7 @@ function answer(state: RaftState, owed: Owed, index: number): void {
   send(state, owed, { kind: "appendReply", from, to, term, index, ...rest });
 }
 
-/** Handles a heartbeat. Its commit index counts only for entries that are known to equal the leader's. */
+/** Handles the leader's heartbeat. Its commit index counts only for entries that are known to equal the leader's. */
 export function takeHeartbeat(state: RaftState, owed: Owed, message: HeartbeatMessage): void {
   const { nodeId, term } = state;
   commitTo(state, Math.min(message.commitIndex, state.matchedIndex));

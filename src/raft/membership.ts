@@ -1,4 +1,5 @@
-// A node switches to a new configuration when it has applied and saved the entry. Nodes do so at different times.
+// Raft membership changes. A node switches to a new configuration when it has applied and saved the configuration's log
+// entry. Nodes do so at different times.
 
 import { assert } from "../lib/assert.ts";
 import { type Configuration, isVoter, quorumIndex } from "./configuration.ts";
@@ -8,7 +9,7 @@ import { advanceCommit } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 import { type RaftState, trackMembers } from "./state.ts";
 
-/** Switches to the configuration of the entry at `index`, which is applied and saved. */
+/** Switches Raft to the configuration in the log entry at `index`, which is applied and saved. */
 export function configure(
   state: RaftState,
   owed: Owed,
@@ -22,7 +23,7 @@ export function configure(
   state.configuration = configuration;
   state.configurationIndex = index;
   if (state.role !== "leader") return;
-  // A new member begins at the end of the log. It counts as active, because it had no chance to answer yet.
+  // Replication to a new member begins at the end of the log. The member counts as active, because it had no chance to answer yet.
   trackMembers(state, Math.max(state.lastIndex, 1), true);
   if (!isVoter(configuration, state.nodeId)) return;
   advanceCommit(state, owed);
@@ -32,9 +33,9 @@ export function configure(
 }
 
 /**
- * Ends the leadership of a node that is no longer a voter, once a majority of the voters has been sent the commit of the new
- * configuration. A voter that does not know it would still need this node's vote, and could be refused: this node may have
- * entries that the voter lacks.
+ * Ends the leadership of a node that is no longer a voter, once a majority of the voters has been sent the commit of the
+ * new configuration. A voter that does not know of that commit would still need this node's vote, and could be refused:
+ * this node may have entries that the voter lacks.
  */
 export function leaveOnceCommitIsSent(state: RaftState, owed: Owed): void {
   const sentCommitIndex = quorumIndex(state.configuration, (nodeId) => {

@@ -1,5 +1,5 @@
-// Encoding of messages: little-endian, ids as text after their length. An append is followed by its entries, as they are on
-// disk.
+// Encoding of Raft messages: little-endian, node ids as text after their length. An append (AppendEntries) is followed by
+// its log entries, as they are on disk.
 //
 //   kind u8 | from: length u8, text | to: length u8, text | term u64 | what the kind adds
 //
@@ -15,7 +15,7 @@ import { assert } from "../lib/assert.ts";
 import { ByteWriter, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { type RaftMessage, RUNS_MAX, type TermRun } from "./messages.ts";
 
-/** A message type is encoded as its position in this list plus 1, so zeroed bytes are never a valid message. */
+/** A Raft message type is encoded as its position in this list plus 1, so zeroed bytes are never a valid message. */
 const KINDS = [
   "append",
   "appendReply",
@@ -31,10 +31,10 @@ const KINDS = [
   "readIndexReply",
 ] as const satisfies readonly RaftMessage["kind"][];
 
-/** Limit of a node's id, in bytes. */
+/** Maximum size of a node id in a Raft message, in bytes. */
 const ID_BYTES_MAX = 120;
 
-/** Encodes a message. The entries of an append are sent after it. */
+/** Encodes a Raft message. The log entries of an AppendEntries are not included: they are sent after the message. */
 export function encodeMessage(message: RaftMessage): Uint8Array {
   const writer = new ByteWriter(128);
   writer.u8(KINDS.indexOf(message.kind) + 1);
@@ -98,7 +98,7 @@ function putId(writer: ByteWriter, nodeId: string): void {
 }
 
 /**
- * Decodes a message.
+ * Decodes a Raft message.
  * @returns The message and where it ends; the entries of an append follow there. Undefined if the bytes are not a valid
  *   message. Never throws: a peer may send anything.
  */
@@ -149,7 +149,7 @@ function readMessage(reader: Reader): RaftMessage | undefined {
   }
 }
 
-/** Decodes an append. Rejects it if its terms decrease or do not cover all entries: it would corrupt the receiver's log. */
+/** Decodes an AppendEntries message. Rejects it if its terms decrease or do not cover all entries: it would corrupt the receiver's log. */
 function readAppend(
   reader: Reader,
   envelope: { readonly from: string; readonly to: string; readonly term: number },
@@ -174,7 +174,7 @@ function readAppend(
 
 const decoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
 
-/** Reads one field after another. After the end of the bytes or an invalid value, `isBroken` is set and further fields are 0. */
+/** Reads the fields of a Raft message in order. After the end of the bytes or an invalid value, `isBroken` is set and further fields are 0. */
 class Reader {
   at = 0;
   isBroken = false;
@@ -216,7 +216,7 @@ class Reader {
     return at < 0 || this.isBroken ? "" : decoder.decode(this.#bytes.subarray(at, at + length));
   }
 
-  /** Moves past a field and returns where it begins; -1 if the bytes end before it does. */
+  /** Moves past a field of the Raft message and returns where the field begins; -1 if the message is too short. */
   #take(length: number): number {
     const at = this.at;
     if (this.isBroken || at + length > this.#bytes.length) {

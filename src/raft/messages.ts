@@ -1,7 +1,7 @@
-// Messages between nodes for consensus. They carry positions in the log, never its bytes: the driver sends the entries of an
-// `append` along with it, as they are on disk.
+// The Raft messages between nodes. They carry positions in the log, never its bytes: the caller of the Raft state machine
+// sends the entries of an `append` along with it, as they are on disk.
 
-/** Maximum number of terms that one append spans. A log with more changes of leader is sent in several messages. */
+/** Maximum number of terms that one AppendEntries message spans. A log with more changes of leader is sent in several messages. */
 export const RUNS_MAX = 10_000;
 
 /** A run of consecutive log entries with the same term. It starts at `index` and ends where the next run starts. */
@@ -10,14 +10,14 @@ export interface TermRun {
   readonly term: number;
 }
 
-/** Fields of every message. `term` is the sender's term; in a pre-vote it is the term that the sender would stand in. */
+/** Fields of every Raft message. `term` is the sender's term; in a pre-vote it is the term in which the sender would be a candidate. */
 interface Envelope {
   readonly from: string;
   readonly to: string;
   readonly term: number;
 }
 
-/** Carries entries `(prevIndex, lastIndex]`, none if the two are equal; `runs` are their terms. Raft figure 2, AppendEntries. */
+/** AppendEntries (Raft figure 2): carries the log entries `(prevIndex, lastIndex]`, none if the two are equal. `runs` are their terms. */
 export interface AppendMessage extends Envelope {
   readonly kind: "append";
   readonly prevIndex: number;
@@ -28,8 +28,9 @@ export interface AppendMessage extends Envelope {
 }
 
 /**
- * The answer to an append or a snapshot. Accepted: the follower's log is durable and equal to the leader's up to `index`.
- * Rejected: `index` is the `prevIndex` that did not match, and the logs can match at `hintIndex`, of `hintTerm`, at most.
+ * A follower's reply to AppendEntries or a snapshot. Accepted: its log is durable and equal to the leader's up to `index`.
+ * Rejected: `index` is the `prevIndex` that did not match, and the logs can match at most up to `hintIndex`, whose term is
+ * `hintTerm`.
  */
 export interface AppendReply extends Envelope {
   readonly kind: "appendReply";
@@ -39,7 +40,7 @@ export interface AppendReply extends Envelope {
   readonly hintTerm: number;
 }
 
-/** A heartbeat. An answer with this `round` or a later one confirms that the sender still led when the round began. */
+/** The leader's heartbeat. A reply with this `round` or a later one confirms that the sender was still leader when the round began. */
 export interface HeartbeatMessage extends Envelope {
   readonly kind: "heartbeat";
   /** The leader's commit index, capped at the index up to which the follower's log is known to match. */
@@ -47,7 +48,7 @@ export interface HeartbeatMessage extends Envelope {
   readonly round: number;
 }
 
-/** Answers a heartbeat. */
+/** A follower's reply to the leader's heartbeat. */
 export interface HeartbeatReply extends Envelope {
   readonly kind: "heartbeatReply";
   readonly round: number;
@@ -58,7 +59,7 @@ export interface VoteMessage extends Envelope {
   readonly kind: "vote" | "preVote";
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader asked for this election, to transfer leadership: voters answer although they still hear from that leader. */
+  /** Whether the leader asked for this election, to transfer leadership. Voters then answer although they still hear from that leader. */
   readonly isTransfer: boolean;
 }
 
@@ -73,7 +74,7 @@ export interface VoteReply extends Envelope {
   readonly commitTerm: number;
 }
 
-/** Offers a follower the snapshot at `index`, of `indexTerm`: the leader no longer has the entries that the follower lacks. */
+/** Offers a follower the snapshot that ends at `index`, with term `indexTerm`: the leader no longer has the entries that the follower lacks. */
 export interface SnapshotMessage extends Envelope {
   readonly kind: "snapshot";
   readonly index: number;
@@ -98,7 +99,7 @@ export interface ReadIndexReply extends Envelope {
   readonly index: number;
 }
 
-/** One message between two nodes. */
+/** One Raft message between two nodes. */
 export type RaftMessage =
   | AppendMessage
   | AppendReply

@@ -5,28 +5,28 @@
 
 import { Inflights } from "./inflights.ts";
 
-/** How the leader sends entries to a follower. */
+/** How the leader replicates to a follower: probing for the matching index, pipelining entries, or sending a snapshot. */
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 /**
- * A leader's view of one follower. It also has one of itself, of which only `matchIndex` matters: how far its log is
- * durable.
+ * The leader's view of one follower's replication progress. The leader also has one for itself, of which only `matchIndex`
+ * matters: how far its own log is durable.
  */
 export class Progress {
   /** Up to this index the follower's log is durable and equal to the leader's. */
   matchIndex = 0;
-  /** The next entry to send. Above `matchIndex`. */
+  /** Index of the next log entry to send to the follower. Above `matchIndex`. */
   nextIndex: number;
   state: ProgressState = "probe";
   /** Whether the follower has been heard from since the quorum was last checked. */
   isActive: boolean;
-  /** Index of the snapshot that is being transferred; 0 for none. */
+  /** Last log index of the snapshot that is being transferred to the follower; 0 for none. */
   pendingSnapshot = 0;
-  /** Whether sending is paused until the follower answers. */
+  /** Whether the leader has paused sending entries until the follower answers. */
   isFlowPaused = false;
-  /** An append should be sent, even without entries: the commit index moved, or the leader needs an answer. */
+  /** Whether the follower should get an AppendEntries, even an empty one: the commit index moved, or the leader needs a reply. */
   isAppendDue = false;
-  /** The highest commit index that was sent. The follower commits no further than the entries that it was sent. */
+  /** The highest commit index that was sent to the follower, which commits no further than the entries that it was sent. */
   sentCommitIndex = 0;
   /** The last heartbeat round that the follower answered. */
   confirmedRound = 0;
@@ -51,22 +51,22 @@ export class Progress {
     return this.#inflights.messages;
   }
 
-  /** Whether the window of unanswered appends is full. */
+  /** Whether the window of unanswered AppendEntries messages to the follower is full. */
   get isFull(): boolean {
     return this.#inflights.isFull;
   }
 
-  /** Whether nothing may be sent now. */
+  /** Whether the leader may not send entries to this follower now. */
   get isPaused(): boolean {
     return this.state === "snapshot" || this.isFlowPaused;
   }
 
-  /** Schedules an append to the follower. Does nothing while sending is paused: the end of the pause calls this again. */
+  /** Schedules an AppendEntries to the follower. Does nothing while sending is paused: the end of the pause calls this again. */
   wantAppend(): void {
     if (!this.isPaused) this.isAppendDue = true;
   }
 
-  /** Begins to look for the index up to which the logs match, starting from what is known to match. */
+  /** Begins to probe for the index up to which the follower's log matches the leader's, starting from what is known to match. */
   becomeProbe(): void {
     const next = Math.max(this.matchIndex, this.pendingSnapshot) + 1;
     this.#enter("probe");
@@ -74,13 +74,13 @@ export class Progress {
     this.sentCommitIndex = Math.min(this.sentCommitIndex, next - 1);
   }
 
-  /** Begins to send entries ahead of the answers, starting after the last entry that matches. */
+  /** Begins to pipeline entries to the follower without waiting for replies, starting after the last entry that matches. */
   becomeReplicate(): void {
     this.#enter("replicate");
     this.nextIndex = this.matchIndex + 1;
   }
 
-  /** Waits until the follower has installed the snapshot at `index`. */
+  /** Pauses replication until the follower has installed the snapshot that ends at `index`. */
   becomeSnapshot(index: number): void {
     this.#enter("snapshot");
     this.pendingSnapshot = index;
@@ -88,7 +88,7 @@ export class Progress {
     this.sentCommitIndex = index;
   }
 
-  /** Notes the answer that the follower's log is durable up to `index`. False if that was known. */
+  /** Records the follower's reply that its log is durable up to `index`. Returns false if that was already known. */
   advance(index: number): boolean {
     if (index <= this.matchIndex) return false;
     this.matchIndex = index;
@@ -97,21 +97,21 @@ export class Progress {
     return true;
   }
 
-  /** Removes the appends that end at or below `matchIndex` from the window of unacknowledged appends. */
+  /** Removes the AppendEntries messages that end at or below `matchIndex` from the window of unacknowledged messages. */
   freeInflights(): void {
     this.#inflights.freeUpTo(this.matchIndex);
   }
 
   /**
-   * Handles the rejection of the append after `rejectedIndex`; the logs can match at `hintIndex` at most. False if the
-   * rejection is outdated.
+   * Handles a follower's rejection of the entries after `rejectedIndex`; its log can match the leader's up to `hintIndex`
+   * at most. Returns false if the rejection is stale.
    */
   retreat(rejectedIndex: number, hintIndex: number): boolean {
     if (this.state === "replicate") {
       if (rejectedIndex <= this.matchIndex) return false;
       this.nextIndex = this.matchIndex + 1;
     } else {
-      // A probe is answered before the next one is sent, so a rejection at any other index is outdated.
+      // While probing a follower, the leader sends one AppendEntries at a time, so a rejection at any other index is stale.
       if (rejectedIndex !== this.nextIndex - 1) return false;
       this.nextIndex = Math.max(Math.min(rejectedIndex, hintIndex + 1), this.matchIndex + 1);
       this.isFlowPaused = false;
@@ -120,7 +120,7 @@ export class Progress {
     return true;
   }
 
-  /** Notes that an append with entries up to `lastIndex`, or without any, was sent. */
+  /** Records that the follower was sent an AppendEntries with entries up to `lastIndex`, or an empty one. */
   sent(lastIndex: number, bytes: number, commitIndex: number): void {
     const hasEntries = lastIndex >= this.nextIndex;
     if (this.state === "replicate") {
@@ -128,7 +128,7 @@ export class Progress {
         this.nextIndex = lastIndex + 1;
         this.#inflights.add(lastIndex, bytes);
       }
-      // After an append that fills the window, or is sent in spite of a full one, sending pauses until the follower answers.
+      // After an AppendEntries that fills the in-flight window, or is sent although it is full, sending pauses until the follower answers.
       this.isFlowPaused = this.isFull;
     } else if (hasEntries) this.isFlowPaused = true;
     this.isAppendDue = false;

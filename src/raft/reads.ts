@@ -7,8 +7,8 @@ import { type Owed, send } from "./ready.ts";
 import type { AskedRead, RaftState } from "./state.ts";
 
 /**
- * Handles a read on this node: the leader confirms it, a follower asks the leader, and without a known leader the read
- * fails.
+ * Handles a linearizable read on this node: a leader confirms it with a quorum, a follower asks the leader, and without a
+ * known leader the read fails.
  */
 export function askRead(state: RaftState, owed: Owed, context: number): void {
   if (state.role === "leader") {
@@ -24,14 +24,14 @@ export function askRead(state: RaftState, owed: Owed, context: number): void {
   send(state, owed, { kind: "readIndex", from: nodeId, to: leaderId, term, context });
 }
 
-/** Handles a read on the leader, its own or a follower's. */
+/** Handles a linearizable read on the leader, whether the leader received it or a follower forwarded it. */
 export function askLeader(state: RaftState, owed: Owed, read: AskedRead): void {
   state.waitingReads.push(read);
   beginRound(state, owed);
 }
 
 /**
- * Begins a heartbeat round if reads wait for one and none is in progress. A leader that has not committed an entry of its
+ * Begins a heartbeat round if linearizable reads wait for one and none is in progress. A leader that has not committed an entry of its
  * own term does not know yet what is committed (Raft §8), so its reads wait for that first.
  */
 export function beginRound(state: RaftState, owed: Owed): void {
@@ -41,11 +41,11 @@ export function beginRound(state: RaftState, owed: Owed): void {
   state.roundReads = state.waitingReads;
   state.roundIndex = state.commitIndex;
   state.waitingReads = [];
-  // A leader that is the only voter needs no confirmation.
+  // A leader that is the only voter needs no heartbeats to confirm its leadership.
   if (!endRound(state, owed)) broadcastHeartbeat(state, owed);
 }
 
-/** Notes that a follower answered a heartbeat of `round`. */
+/** Notes that a follower answered the heartbeat of `round`, and so confirmed the leadership for that round's reads. */
 export function confirmRound(state: RaftState, owed: Owed, from: string, round: number): void {
   const progress = state.progress.get(from);
   if (progress === undefined || round <= progress.confirmedRound) return;
@@ -53,7 +53,7 @@ export function confirmRound(state: RaftState, owed: Owed, from: string, round: 
   if (endRound(state, owed)) beginRound(state, owed);
 }
 
-/** Answers the reads of the current round if a majority has confirmed it. False if there is nothing to answer yet. */
+/** Answers the linearizable reads of the current heartbeat round if a majority has replied. Returns false if there is nothing to answer yet. */
 export function endRound(state: RaftState, owed: Owed): boolean {
   if (state.roundReads.length === 0) return false;
   const outcome = voteOutcome(state.configuration, (nodeId) =>
@@ -75,7 +75,7 @@ export function endRound(state: RaftState, owed: Owed): boolean {
   return true;
 }
 
-/** Handles the leader's answer to a forwarded read. A read that has failed in the meantime is not answered again. */
+/** Handles the leader's ReadIndex reply to a forwarded read. A read that has failed in the meantime is not answered again. */
 export function noteReadIndex(state: RaftState, owed: Owed, context: number, index: number): void {
   for (const list of [state.forwardedReadsBefore, state.forwardedReads]) {
     const at = list.indexOf(context);
@@ -86,7 +86,7 @@ export function noteReadIndex(state: RaftState, owed: Owed, context: number, ind
   }
 }
 
-/** Fails reads that the leader did not answer within two election timeouts: the request or the answer was lost. */
+/** Fails the ReadIndex requests that the leader did not answer within two election timeouts: the request or the reply was lost. */
 export function ageForwardedReads(state: RaftState, owed: Owed): void {
   state.forwardedTicks += 1;
   if (state.forwardedTicks < state.options.electionTicks) return;
@@ -96,7 +96,7 @@ export function ageForwardedReads(state: RaftState, owed: Owed): void {
   state.forwardedReads = [];
 }
 
-/** Fails all waiting reads: this node no longer leads, or no longer follows the leader that it asked. */
+/** Fails all waiting linearizable reads: this node is no longer the leader, or no longer follows the leader that it asked. */
 export function dropReads(state: RaftState, owed: Owed): void {
   for (const read of [...state.roundReads, ...state.waitingReads]) {
     if (read.from === state.nodeId) failReads(owed, [read.context]);
@@ -109,7 +109,7 @@ export function dropReads(state: RaftState, owed: Owed): void {
   state.forwardedReadsBefore = [];
 }
 
-/** Sends a heartbeat to every other member, with the number of the round that its answer confirms. */
+/** Sends a heartbeat to every other member. It carries a round number, which the reply confirms for linearizable reads. */
 export function broadcastHeartbeat(state: RaftState, owed: Owed): void {
   const { nodeId, term, round } = state;
   for (const [to, progress] of state.progress) {

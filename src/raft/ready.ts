@@ -3,35 +3,29 @@
 import type { RaftMessage } from "./messages.ts";
 import type { RaftState } from "./state.ts";
 
-/** A read that may be answered once `index` is applied. */
+/** A linearizable read that may be answered once the log entry at `index` is applied. */
 export interface ConfirmedRead {
   readonly context: number;
   readonly index: number;
 }
 
-/** What the driver must do after a step. An absent field asks for nothing. */
+/** What the caller of the Raft state machine (the driver) must do after a step. An absent field asks for nothing. */
 export interface RaftReady {
-  /**
-   * Messages to send now, in any order; each may be lost. Appends are not among them: the driver pulls those with
-   * `nextAppend`.
-   */
+  /** Raft messages to send now, in any order; each may be lost. AppendEntries messages are not among them: the caller pulls those with `nextAppend`. */
   readonly messages: readonly RaftMessage[];
-  /**
-   * Term and vote to make durable; then the driver reports `stateSaved`. Messages that depend on them are held back until
-   * then.
-   */
+  /** The Raft term and vote to make durable; the caller then reports `stateSaved`. Messages that depend on them are held back until then. */
   readonly hardState?: { readonly term: number; readonly vote: string };
-  /** This node became leader: the driver appends the entry that opens the term, and reports it with `proposed`. */
+  /** This node became leader: Raft's caller appends the first entry of the new term, and reports it with `proposed`. */
   readonly becameLeader?: true;
   readonly lostLeadership?: true;
-  /** Entries from this index on are no longer in the log. */
+  /** Raft's caller must truncate the log: entries from this index on are no longer in it. */
   readonly truncateFrom?: number;
-  /** Entries of the received append to write, in order, after any truncation. Then the driver reports `persisted`. */
+  /** The entries of the received AppendEntries to write, in order, after any truncation. Raft's caller then reports `persisted`. */
   readonly accepted?: { readonly firstIndex: number; readonly lastIndex: number };
   readonly reads?: readonly ConfirmedRead[];
-  /** Reads that cannot be confirmed now: the driver refuses them or asks again. */
+  /** Ids of linearizable reads that Raft cannot confirm now: the caller refuses them or asks again. */
   readonly failedReads?: readonly number[];
-  /** A snapshot that the leader offers in place of entries. The driver fetches the files, then reports `snapshotInstalled`. */
+  /** A snapshot that the leader offers in place of entries. Raft's caller fetches the files, then reports `snapshotInstalled`. */
   readonly snapshotOffered?: {
     readonly from: string;
     readonly index: number;
@@ -55,7 +49,7 @@ export interface Owed {
 }
 
 /**
- * Sends a message, or holds it back until the term and vote that it depends on are durable (Raft §5.2, persistent state).
+ * Sends a Raft message, or holds it back until the term and vote that it depends on are durable (Raft §5.2, persistent state).
  * The number of messages held back by a slow disk is limited: further ones are dropped, as a network may do.
  */
 export function send(state: RaftState, owed: Owed, message: RaftMessage): void {
@@ -63,7 +57,7 @@ export function send(state: RaftState, owed: Owed, message: RaftMessage): void {
   else if (state.held.length < state.options.heldMessagesMax) state.held.push(message);
 }
 
-/** Changes the term and the vote, and asks the driver to make them durable. */
+/** Changes the Raft term and vote, and asks the caller of the state machine to make them durable. */
 export function promise(state: RaftState, owed: Owed, term: number, vote: string): void {
   if (state.term === term && state.vote === vote) return;
   state.term = term;
@@ -73,8 +67,8 @@ export function promise(state: RaftState, owed: Owed, term: number, vote: string
 }
 
 /**
- * Notes that a term and a vote are durable, and sends the messages that were held back. False if they are not the current
- * ones.
+ * Notes that a Raft term and vote are durable, and sends the messages that waited for that. Returns false if they are not
+ * the current term and vote.
  */
 export function noteStateSaved(
   state: RaftState,

@@ -1,4 +1,4 @@
-// The entry point for messages from peers. Terms are compared here and nowhere else (Raft §5.1): this node adopts a later
+// The entry point for Raft messages from peers. Terms are compared here and nowhere else (Raft §5.1): this node adopts a later
 // term and does not act on messages of an earlier one. All other code sees messages of the current term only, except
 // pre-votes, which name a term that their sender has not entered.
 
@@ -15,7 +15,7 @@ import type { RaftState } from "./state.ts";
 
 type LeaderMessage = AppendMessage | HeartbeatMessage | SnapshotMessage;
 
-/** Handles a message from a peer. */
+/** Handles a Raft message from a peer. */
 export function receive(state: RaftState, owed: Owed, message: RaftMessage): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) return;
   if (message.term > state.term && !adopt(state, owed, message)) return;
@@ -26,7 +26,7 @@ export function receive(state: RaftState, owed: Owed, message: RaftMessage): voi
   dispatch(state, owed, message);
 }
 
-/** Handles a later term in a message: adopts it, unless the message is a pre-vote or grants one. False: ignore the message. */
+/** Adopts the later term of a Raft message, unless the message requests or grants a pre-vote. Returns false if the message must be ignored. */
 function adopt(state: RaftState, owed: Owed, message: RaftMessage): boolean {
   switch (message.kind) {
     case "preVote":
@@ -51,9 +51,9 @@ function adopt(state: RaftState, owed: Owed, message: RaftMessage): boolean {
 }
 
 /**
- * Answers a message of an earlier term with the current one, so that a leader that was partitioned steps down. The answer
- * also helps a node that reached a later term while it was partitioned: with pre-vote and check-quorum, its requests for
- * votes are ignored, and without the answer it could neither win an election nor follow the leader again.
+ * Answers a Raft message of an earlier term with the current term, so that a leader that was partitioned steps down. The
+ * answer also helps a node that reached a later term while it was partitioned: with pre-vote and check-quorum, its
+ * requests for votes are ignored, and without the answer it could neither win an election nor follow the leader again.
  */
 function answerEarlier(state: RaftState, owed: Owed, message: RaftMessage): void {
   const { nodeId, term } = state;

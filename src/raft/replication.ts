@@ -1,6 +1,6 @@
-// The leader's side of replication: which entries each follower gets, what its answers mean, and how far the log is
-// committed. Entries are pulled: the driver calls `nextAppend` for each follower, sends as many of them as it likes, and
-// reports it with `sent`.
+// The leader's side of Raft replication: which entries each follower gets, what its replies mean, and how far the log is
+// committed. Entries are pulled: Raft's caller calls `nextAppend` for each follower, sends as many of the entries as it
+// likes, and reports that with `sent`.
 
 import { assert } from "../lib/assert.ts";
 import { isVoter, majorityIndex } from "./configuration.ts";
@@ -17,15 +17,15 @@ export type NextAppend =
       readonly prevIndex: number;
       readonly prevTerm: number;
       readonly commitIndex: number;
-      /** Entries up to this index may be sent. Equal to `prevIndex` for an append without entries. */
+      /** Log entries up to this index may be sent to the follower. Equal to `prevIndex` for an empty AppendEntries. */
       readonly lastIndex: number;
     }
   | { readonly kind: "snapshot" };
 
 /**
- * What the leader may send to a follower now. `snapshot`: the follower needs entries that are compacted. Undefined: there is
- * nothing to send, or the follower must answer first. The driver may send fewer entries, and reports with `sent` what it
- * sent.
+ * Returns what the leader may send to a follower now. `snapshot`: the follower needs entries that are compacted.
+ * Undefined: there is nothing to send, or the follower must answer first. The caller may send fewer entries, and reports
+ * with `sent` what it sent.
  */
 export function nextAppend(state: RaftState, to: string): NextAppend | undefined {
   if (state.role !== "leader" || to === state.nodeId) return undefined;
@@ -44,7 +44,7 @@ export function nextAppend(state: RaftState, to: string): NextAppend | undefined
   return { kind: "append", prevIndex, prevTerm, commitIndex: state.commitIndex, lastIndex };
 }
 
-/** Makes the message for the entries `(prevIndex, lastIndex]`. The driver sends the entries themselves after it. */
+/** Makes the AppendEntries message for the entries `(prevIndex, lastIndex]`. The caller sends the entries themselves after it. */
 export function makeAppend(
   state: RaftState,
   to: string,
@@ -67,7 +67,7 @@ export function makeAppend(
   };
 }
 
-/** Gives new entries the next indexes and the current term. */
+/** Gives the leader's new log entries the next indexes and the current term. */
 export function propose(state: RaftState, entries: number, isConfiguration: boolean): void {
   assert(state.role === "leader", "Only a leader accepts proposals");
   assert(entries > 0, "A proposal must have entries");
@@ -79,7 +79,7 @@ export function propose(state: RaftState, entries: number, isConfiguration: bool
   state.terms.append(state.lastIndex + entries, state.term);
 }
 
-/** Notes that the driver passed an append to the transport. */
+/** Notes that an AppendEntries message for a follower was passed to the transport. */
 export function noteSent(
   state: RaftState,
   sent: { to: string; prevIndex: number; lastIndex: number; bytes: number },
@@ -98,7 +98,7 @@ export function notePersisted(state: RaftState, owed: Owed): void {
   if (own?.advance(state.durableIndex)) advanceCommit(state, owed);
 }
 
-/** Handles a follower's answer to an append. */
+/** Handles a follower's reply to AppendEntries. */
 export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply): void {
   const progress = state.progress.get(reply.from);
   if (progress === undefined) return;
@@ -108,13 +108,12 @@ export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply
     return;
   }
   if (reply.index > state.lastIndex) return;
-  // An answer that reports no progress still ends a probe: it confirms where the logs match.
+  // A follower's reply that reports no progress still ends probing: it confirms up to where its log matches the leader's.
   const isFound = reply.index === progress.matchIndex && progress.state === "probe";
   if (!progress.advance(reply.index) && !isFound) return;
   if (progress.state === "replicate") progress.freeInflights();
   else if (progress.state === "probe") progress.becomeReplicate();
-  // The follower may have installed another snapshot than the last one offered. The log still has all entries that follow
-  // it.
+  // The follower may have installed a different snapshot than the last one offered. The leader's log still has all entries after that snapshot.
   else if (progress.matchIndex >= state.compactedIndex) progress.becomeReplicate();
   // The follower installed the snapshot, but the log has since been compacted past it: another snapshot is needed.
   else if (progress.matchIndex >= progress.pendingSnapshot) progress.becomeProbe();
@@ -123,8 +122,8 @@ export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply
 }
 
 function takeRejection(state: RaftState, progress: Progress, reply: AppendReply): void {
-  // The follower says up to where the logs can match at most, judging by its own terms. The leader's terms may lower that
-  // further.
+  // The follower's rejection hints up to where its log can match the leader's at most, judging by its own terms. The
+  // leader's terms may lower that index further.
   const hint =
     reply.hintTerm > 0
       ? state.terms.highestMatch(reply.hintIndex, reply.hintTerm).index
@@ -135,8 +134,8 @@ function takeRejection(state: RaftState, progress: Progress, reply: AppendReply)
 }
 
 /**
- * Handles the answer to a heartbeat. It allows one append even when the window is full: all appends in flight may have been
- * lost.
+ * Handles a follower's heartbeat reply. It allows one AppendEntries even when the in-flight window is full: all messages
+ * in flight may have been lost.
  */
 export function takeHeartbeatReply(state: RaftState, owed: Owed, reply: HeartbeatReply): void {
   const progress = state.progress.get(reply.from);
@@ -145,19 +144,19 @@ export function takeHeartbeatReply(state: RaftState, owed: Owed, reply: Heartbea
   progress.isFlowPaused = false;
   if (progress.matchIndex < state.lastIndex || progress.state === "probe") progress.wantAppend();
   confirmRound(state, owed, reply.from, reply.round);
-  // A transfer target ignores `timeoutNow` until it has applied all committed entries, so send the message again.
+  // The target of a leadership transfer ignores `timeoutNow` until it has applied all committed entries, so send the message again.
   if (reply.from === state.transferee) finishTransfer(state, owed);
 }
 
 /**
- * Advances the commit index to the highest index that a majority has, and schedules an append to every follower. False if
- * the commit index stays.
+ * Advances the commit index to the highest index that a majority has, and schedules an AppendEntries to every follower.
+ * Returns false if the commit index does not change.
  */
 export function advanceCommit(state: RaftState, owed: Owed): boolean {
   const index = majorityIndex(
     state.configuration.voters.map((nodeId) => state.progress.get(nodeId)?.matchIndex ?? 0),
   );
-  // Raft §5.4.2: only entries of the current term commit by counting.
+  // Raft §5.4.2: only entries of the current term commit by counting replicas.
   if (index <= state.commitIndex || index < state.termStartIndex) return false;
   commitTo(state, index);
   for (const progress of state.progress.values()) progress.wantAppend();
@@ -165,13 +164,13 @@ export function advanceCommit(state: RaftState, owed: Owed): boolean {
   return true;
 }
 
-/** Notes that the connection to a follower broke: appends in flight may be lost. */
+/** Notes that the connection to a follower broke: AppendEntries messages in flight may be lost. */
 export function noteUnreachable(state: RaftState, nodeId: string): void {
   const progress = state.progress.get(nodeId);
   if (progress?.state === "replicate") progress.becomeProbe();
 }
 
-/** Forgets what the leader knew of a follower's log: the node is a new incarnation, with other data. */
+/** Forgets what the leader knew of a follower's log, because the follower's data was lost or replaced (a new incarnation). */
 export function forgetFollower(state: RaftState, nodeId: string): void {
   const progress = state.progress.get(nodeId);
   if (progress === undefined || nodeId === state.nodeId) return;
@@ -184,8 +183,8 @@ export function forgetFollower(state: RaftState, nodeId: string): void {
 }
 
 /**
- * Begins a transfer of leadership (dissertation §3.10). It ends with a later term, or after an election timeout. With
- * `isAtOnce` the target stands for election with the log that it has, and wins if the logs of a majority are not ahead of
+ * Begins a transfer of leadership (Raft dissertation §3.10). It ends with a later term, or after an election timeout. With
+ * `isAtOnce` the target starts an election with the log that it has, and wins if the logs of a majority are not ahead of
  * it.
  */
 export function beginTransfer(state: RaftState, owed: Owed, to: string, isAtOnce: boolean): void {

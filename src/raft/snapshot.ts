@@ -9,7 +9,7 @@ import { type Owed, send } from "./ready.ts";
 import { becomeFollower } from "./roles.ts";
 import { commitTo, type RaftState } from "./state.ts";
 
-/** Leader: files of the snapshot at `index` are ready for a follower. Offers them to it. */
+/** On the leader: offers a follower the snapshot that ends at `index`, whose files are ready. */
 export function offerSnapshot(state: RaftState, owed: Owed, to: string, index: number): void {
   const progress = state.progress.get(to);
   if (progress === undefined || to === state.nodeId) return;
@@ -21,7 +21,7 @@ export function offerSnapshot(state: RaftState, owed: Owed, to: string, index: n
   send(state, owed, { kind: "snapshot", from, to, term, index, indexTerm });
 }
 
-/** Leader: the transfer ended. Nothing is sent to the follower until it answers the snapshot or a heartbeat. */
+/** On the leader: ends a snapshot transfer. Nothing is sent to the follower until it answers the snapshot or a heartbeat. */
 export function endSnapshot(state: RaftState, to: string, isDone: boolean): void {
   const progress = state.progress.get(to);
   if (progress?.state !== "snapshot") return;
@@ -30,7 +30,7 @@ export function endSnapshot(state: RaftState, to: string, isDone: boolean): void
   progress.isFlowPaused = true;
 }
 
-/** Follower: handles the offer of a snapshot. It is not needed if this log already has the entry that the snapshot ends at. */
+/** On a follower: handles the leader's offer of a snapshot. The snapshot is not needed if the local log already has its last entry. */
 export function takeSnapshot(state: RaftState, owed: Owed, message: SnapshotMessage): void {
   const { from, index, indexTerm } = message;
   if (index <= state.commitIndex) {
@@ -46,7 +46,7 @@ export function takeSnapshot(state: RaftState, owed: Owed, message: SnapshotMess
   owed.snapshotOffered = { from, index, term: indexTerm };
 }
 
-/** Follower: its files have durably been replaced by the snapshot, and its log begins after it. */
+/** On a follower: records that a snapshot has durably replaced the log files, so that the log now begins after the snapshot. */
 export function installSnapshot(
   state: RaftState,
   owed: Owed,

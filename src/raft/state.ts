@@ -16,11 +16,11 @@ export interface AskedRead {
   readonly context: number;
 }
 
-/** What a node starts with: the state that was read from its disk, and its settings. */
+/** What a node's Raft state machine starts with: the state that was read from its disk, and its settings. */
 export interface RaftOptions extends Partial<RaftTuning> {
   readonly nodeId: string;
   readonly configuration: Configuration;
-  /** Index of the entry that made the configuration. */
+  /** Index of the log entry that set the current Raft configuration. */
   readonly configurationIndex: number;
   readonly term: number;
   /** The node that this node voted for in `term`; empty if it has not voted. */
@@ -29,8 +29,9 @@ export interface RaftOptions extends Partial<RaftTuning> {
   readonly appliedIndex: number;
   readonly lastIndex: number;
   /**
-   * Terms of the log's entries, ascending; empty for an empty log. If the first run begins above index 1, it begins at the
-   * compaction point: the term of that entry is known, but the entry itself can no longer be sent.
+   * Terms of the log's entries as runs of equal terms, ascending; empty for an empty log. If the first run begins above
+   * index 1, it begins at the last compacted entry: the term of that entry is known, but the entry itself can no longer be
+   * sent.
    */
   readonly runs: readonly TermRun[];
   /** An election timeout is drawn at random: at least this many ticks, and less than twice as many. */
@@ -38,7 +39,7 @@ export interface RaftOptions extends Partial<RaftTuning> {
   readonly heartbeatTicks: number;
   /** A random number in [0, 1), from which the first election timeout is drawn. */
   readonly random: number;
-  /** The log or the vote of this node was lost or damaged, so it must not vote or stand for election. */
+  /** Whether this node's log or vote was lost or damaged, so that it must not vote or be a candidate. */
   readonly isFenced: boolean;
   /** Whether a node asks for pre-votes before it stands for election. Only test scenarios turn this off. */
   readonly isPreVote?: boolean;
@@ -55,36 +56,36 @@ export class RaftState {
   role: RaftRole = "follower";
   term: number;
   vote: string;
-  /** Whether `term` and `vote` are durable. Until they are, messages that depend on them are held back. */
+  /** Whether the Raft term and vote are durable. Until they are, messages that depend on them are held back. */
   isStateSaved = true;
   leaderId: string | undefined = undefined;
   isFenced: boolean;
 
   configuration: Configuration;
   configurationIndex: number;
-  /** Index of the last entry that may change the configuration. No other change may be appended until it is applied. */
+  /** Index of the last log entry that may change the membership. No other membership change may be appended until it is applied. */
   pendingConfigurationIndex = 0;
 
   readonly terms: TermRuns;
-  /** Entries up to this index are durable on this node. */
+  /** Log entries up to this index are durable on this node. */
   durableIndex: number;
   commitIndex: number;
   appliedIndex: number;
-  /** Entries up to this index are compacted: the log can no longer serve them. */
+  /** Log entries up to this index are compacted, and can no longer be sent to followers. */
   compactedIndex: number;
 
-  /** Follower: entries up to this index are known to equal those of this term's leader. */
+  /** On a follower: log entries up to this index are known to equal those of the current term's leader. */
   matchedIndex = 0;
-  /** Follower: the highest index that it has acknowledged as durable to this term's leader. */
+  /** On a follower: the highest log index that it has acknowledged as durable to the current term's leader. */
   answeredIndex = 0;
 
-  /** Leader: index of the first entry of its term. Only entries from here on commit by counting replicas (Raft §5.4.2). */
+  /** On the leader: index of the first entry of its term. Only entries from here on commit by counting replicas (Raft §5.4.2). */
   termStartIndex = 0;
-  /** Leader: progress of every member, itself included, in the order of their ids. Empty on other nodes. */
+  /** On the leader: the replication progress of every member, itself included, in the order of their ids. Empty on other nodes. */
   progress = new Map<string, Progress>();
-  /** Leader: the node that it is transferring leadership to. */
+  /** On the leader: the node to which it is transferring leadership. */
   transferee: string | undefined = undefined;
-  /** Candidate: the answers of the voters. Its own vote is added once it is durable. */
+  /** On a candidate: the replies of the voters. Its own vote is added once it is durable. */
   readonly votes = new Map<string, boolean>();
 
   electionElapsedTicks = 0;
@@ -92,29 +93,29 @@ export class RaftState {
   /** The election timeout in ticks; 0: a new timeout is drawn at the next tick. */
   electionTimeoutTicks: number;
 
-  /** Leader: number of the last heartbeat round that it began. */
+  /** On the leader: number of the last heartbeat round that it began, to confirm its leadership for linearizable reads. */
   round = 0;
-  /** Leader: reads that wait for the next heartbeat round. */
+  /** On the leader: linearizable reads that wait for the next heartbeat round. */
   waitingReads: AskedRead[] = [];
-  /** Leader: reads of the current heartbeat round, and the index that must be applied before they are answered. */
+  /** On the leader: the linearizable reads of the current heartbeat round, and the index that must be applied before they are answered. */
   roundReads: AskedRead[] = [];
   roundIndex = 0;
   /**
-   * Follower: reads that it forwarded to the leader and that are not answered yet. Every election timeout they move on to
-   * `forwardedReadsBefore`; those that are still there one timeout later fail.
+   * On a follower: linearizable reads that it forwarded to the leader and that are not answered yet. Every election
+   * timeout they move on to `forwardedReadsBefore`; those that are still there one timeout later fail.
    */
   forwardedReads: number[] = [];
   forwardedReadsBefore: number[] = [];
   forwardedTicks = 0;
 
-  /** Messages that are held back until the term and vote they depend on are durable. */
+  /** Raft messages that are held back until the term and vote they depend on are durable. */
   held: RaftMessage[] = [];
 
   constructor(options: Required<RaftOptions>) {
     const terms = new TermRuns(options.runs, options.lastIndex);
     this.options = options;
     this.nodeId = options.nodeId;
-    // Entries of a later term may have become durable before that term itself. The saved vote belongs to the earlier term.
+    // Log entries of a later term may have become durable before that term was saved. The saved vote belongs to the earlier term.
     this.term = Math.max(options.term, terms.lastTerm);
     this.vote = options.term === this.term ? options.vote : "";
     this.isFenced = options.isFenced;
@@ -136,7 +137,7 @@ export class RaftState {
     return this.terms.lastTerm;
   }
 
-  /** Leader: it is no longer a voter, and leads only until a majority of the voters has been sent the new configuration. */
+  /** Whether this leader is no longer a voter. It then leads only until a majority of the voters has been sent the new configuration. */
   get isLeaving(): boolean {
     return (
       this.role === "leader" &&
@@ -146,7 +147,7 @@ export class RaftState {
   }
 }
 
-/** Creates the state of a node whose log ends at `lastIndex` and is durable up to there. */
+/** Creates the Raft state of a node whose log ends at `lastIndex` and is durable up to there. */
 export function createRaft(options: RaftOptions): RaftState {
   assert(options.nodeId !== "", "A node must have an id");
   assert(options.heartbeatTicks > 0, "The heartbeat interval must be at least one tick");
@@ -172,7 +173,7 @@ export function createRaft(options: RaftOptions): RaftState {
   });
 }
 
-/** Term of the entry at `index`: 0 at index 0, undefined where it is compacted or beyond the end. */
+/** Term of the log entry at `index`: 0 at index 0, undefined if the entry is compacted or beyond the end of the log. */
 export const termAt = (state: RaftState, index: number): number | undefined =>
   state.terms.at(index);
 
@@ -199,7 +200,7 @@ export const mayStand = (state: RaftState): boolean =>
   !state.isFenced &&
   state.appliedIndex >= state.commitIndex;
 
-/** Updates `progress` to the members of the configuration. Members that stay keep theirs; new members begin at `nextIndex`. */
+/** Updates the leader's replication progress to the configuration's members. Members that stay keep theirs; new ones begin at `nextIndex`. */
 export function trackMembers(state: RaftState, nextIndex: number, isActive: boolean): void {
   const { inflightBytesMax, inflightMessagesMax } = state.options;
   const before = state.progress;
@@ -219,8 +220,9 @@ export function commitTo(state: RaftState, index: number): void {
 }
 
 /**
- * Terms from the compaction point up to the last entry, which is all that the consensus knows of the log. They never fall as
- * the index rises. Consecutive entries of one term are one run, so a log of millions of entries has only a few runs.
+ * The terms of the log's entries, from the last compacted entry on, which is all that Raft knows of the log. Terms never
+ * fall as the index rises. Consecutive entries of one term are one run, so a log of millions of entries has only a few
+ * runs.
  */
 export class TermRuns {
   readonly #runs: TermRun[];
@@ -239,29 +241,29 @@ export class TermRuns {
     this.#lastIndex = lastIndex;
   }
 
-  /** Index of the last entry, durable or not; 0 for an empty log. */
+  /** Index of the last entry in the Raft log, durable or not; 0 for an empty log. */
   get lastIndex(): number {
     return this.#lastIndex;
   }
 
-  /** Term of the last entry; 0 for an empty log. */
+  /** Term of the last entry in the Raft log; 0 for an empty log. */
   get lastTerm(): number {
     return this.#runs.at(-1)?.term ?? 0;
   }
 
-  /** The first index whose term is known; 0 for an empty log. */
+  /** The first Raft log index whose term is known; 0 for an empty log. */
   get firstIndex(): number {
     return this.#runs[0]?.index ?? 0;
   }
 
-  /** Term at `index`: 0 at index 0, undefined where it is compacted or the log has ended. */
+  /** Term of the log entry at `index`: 0 at index 0, undefined if the entry is compacted or beyond the end of the log. */
   at(index: number): number | undefined {
     if (index === 0) return 0;
     if (index > this.#lastIndex) return undefined;
     return this.#runs[this.#find(index)]?.term;
   }
 
-  /** Lengthens the log to `lastIndex`, with entries of `term`. */
+  /** Records that the Raft log has grown to `lastIndex`, with entries of `term`. */
   append(lastIndex: number, term: number): void {
     assert(lastIndex > this.#lastIndex, `The log has an entry ${lastIndex} already`);
     assert(term >= this.lastTerm, `Term ${term} cannot follow term ${this.lastTerm}`);
@@ -270,7 +272,7 @@ export class TermRuns {
     this.#lastIndex = lastIndex;
   }
 
-  /** Shortens the log to `lastIndex`. */
+  /** Records that the Raft log was truncated after `lastIndex`. */
   truncate(lastIndex: number): void {
     assert(
       lastIndex >= this.firstIndex || lastIndex === 0,
@@ -280,20 +282,20 @@ export class TermRuns {
     this.#lastIndex = Math.min(this.#lastIndex, lastIndex);
   }
 
-  /** Forgets the terms below `index`. The term at `index` itself stays known. */
+  /** Forgets the terms of the compacted log entries below `index`. The term at `index` itself stays known. */
   compact(index: number): void {
     const at = this.#find(index);
     const term = this.#runs[at]?.term;
     if (term !== undefined) this.#runs.splice(0, at + 1, { index, term });
   }
 
-  /** Replaces the log by an empty one that begins after `index`. Only the term at `index` is known. */
+  /** Records that the Raft log was replaced by an empty one that begins after `index`. Only the term at `index` is known. */
   replace(index: number, term: number): void {
     this.#runs.splice(0, this.#runs.length, { index, term });
     this.#lastIndex = index;
   }
 
-  /** The terms of the entries `(prevIndex, lastIndex]`, run-length encoded. */
+  /** The terms of the log entries `(prevIndex, lastIndex]`, run-length encoded. */
   slice(prevIndex: number, lastIndex: number): TermRun[] {
     assert(lastIndex <= this.#lastIndex, `There is no entry ${lastIndex} yet`);
     if (prevIndex === lastIndex) return [];
@@ -308,14 +310,14 @@ export class TermRuns {
     return slice;
   }
 
-  /** The highest index, up to `lastIndex`, for which the entries after `prevIndex` span at most `runsMax` terms. */
+  /** The highest log index, up to `lastIndex`, for which the entries after `prevIndex` span at most `runsMax` terms. */
   limit(prevIndex: number, lastIndex: number, runsMax: number): number {
     if (this.#runs.length <= runsMax) return lastIndex;
     const behind = this.#runs[this.#find(prevIndex + 1) + runsMax];
     return behind === undefined ? lastIndex : Math.min(lastIndex, behind.index - 1);
   }
 
-  /** The first index in `[from, to]` where this log has no entry or one of another term; undefined if there is none. */
+  /** The first index in `[from, to]` where this log has no entry, or an entry whose term is not `term`; undefined if there is none. */
   firstDifference(from: number, to: number, term: number): number | undefined {
     for (let index = from; index <= to; ) {
       if (this.at(index) !== term) return index;

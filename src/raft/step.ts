@@ -1,4 +1,4 @@
-// The one entry point: takes an input, changes the state, and returns what the driver must do. This file only dispatches.
+// The entry point of the Raft state machine: takes an input, changes the state, and returns what the caller must do. This file only dispatches.
 
 import { assert, assertNever } from "../lib/assert.ts";
 import type { Configuration } from "./configuration.ts";
@@ -21,37 +21,35 @@ import { becomeFollower } from "./roles.ts";
 import { endSnapshot, installSnapshot, offerSnapshot } from "./snapshot.ts";
 import type { RaftState } from "./state.ts";
 
-/** All inputs of a node. Time comes in as ticks, and randomness as a number in [0, 1), so any run can be replayed exactly. */
+/** All inputs of the Raft state machine. Time comes in as ticks, and randomness as a number in [0, 1), so any run can be replayed exactly. */
 export type RaftInput =
   | { readonly kind: "tick"; readonly random: number }
-  /** Stand for election now. */
+  /** Raft input: start an election now, with this node as the candidate. */
   | { readonly kind: "campaign" }
   | { readonly kind: "received"; readonly message: RaftMessage }
   /** The leader appended this many entries to its log: they get the next indexes and the current term. */
   | { readonly kind: "proposed"; readonly entries: number; readonly isConfiguration?: boolean }
   /**
-   * This node's log is durable up to this entry. After a truncation at or below `index`, the driver must not report writes
-   * that began before it: the log may have an equal entry there again, whose write has not finished.
+   * Raft input: this node's log is durable up to this entry. After a truncation at or below `index`, the caller must not
+   * report writes that began before the truncation: the log may have an equal entry there again, whose write has not
+   * finished.
    */
   | { readonly kind: "persisted"; readonly index: number; readonly term: number }
   | { readonly kind: "stateSaved"; readonly term: number; readonly vote: string }
   | { readonly kind: "applied"; readonly index: number }
   /**
-   * The entry at `index` has changed the configuration: it is applied, and the configuration is saved. Comes before its
-   * `applied`.
+   * Raft input: the log entry at `index` has changed the membership. The entry is applied, and the membership is saved.
+   * Must come before the `applied` input for that entry.
    */
   | { readonly kind: "configured"; readonly configuration: Configuration; readonly index: number }
-  /**
-   * Asks which index a linearizable read must wait for. `context` is the caller's id for the read, unique among those that
-   * wait.
-   */
+  /** Asks Raft which index a linearizable read must wait for. `context` is the caller's id for the read, unique among the waiting reads. */
   | { readonly kind: "read"; readonly context: number }
   /**
-   * Transfers leadership once the target has the whole log; with `isAtOnce` immediately, because the leader cannot send the
-   * rest.
+   * Transfers leadership once the target has the whole log. With `isAtOnce`, transfers it immediately, because the leader
+   * cannot send the rest of the log.
    */
   | { readonly kind: "transfer"; readonly to: string; readonly isAtOnce?: boolean }
-  /** The driver passed an append that `nextAppend` allowed to the transport. */
+  /** Raft input: an AppendEntries message that `nextAppend` allowed was passed to the transport. */
   | {
       readonly kind: "sent";
       readonly to: string;
@@ -59,13 +57,13 @@ export type RaftInput =
       readonly lastIndex: number;
       readonly bytes: number;
     }
-  /** The connection to a node ended, or a message to it was dropped. */
+  /** Raft input: the connection to a peer ended, or a message to the peer was dropped. */
   | { readonly kind: "unreachable"; readonly nodeId: string }
-  /** Leader: files of the snapshot at `index` are ready for a follower. The step returns the message that offers them. */
+  /** Raft input on the leader: the files of the snapshot at `index` are ready for a follower. The step returns the message that offers them. */
   | { readonly kind: "snapshotStarted"; readonly to: string; readonly index: number }
   | { readonly kind: "snapshotFailed"; readonly to: string }
   | { readonly kind: "snapshotFinished"; readonly to: string; readonly index: number }
-  /** Follower: log and state have durably been replaced by the snapshot. Only above its commit index, and never on a leader. */
+  /** Raft input on a follower: a snapshot has durably replaced log and state. The snapshot must end above the commit index. Never on a leader. */
   | {
       readonly kind: "snapshotInstalled";
       readonly index: number;
@@ -73,13 +71,13 @@ export type RaftInput =
       readonly configuration: Configuration;
       readonly configurationIndex: number;
     }
-  /** Entries up to this index are compacted: the log can no longer serve them. */
+  /** Raft input: the log entries up to this index are compacted, and can no longer be sent to followers. */
   | { readonly kind: "compacted"; readonly index: number }
   | { readonly kind: "fence"; readonly isFenced: boolean }
-  /** Leader: the follower has other data than before, so what the leader knew of its log no longer holds. */
+  /** Raft input on the leader: a follower's data was lost or replaced, so what the leader knew of its log no longer holds. */
   | { readonly kind: "forget"; readonly nodeId: string };
 
-/** Advances `state` in place by one input. No clock, no randomness, no await. */
+/** Advances the Raft state in place by one input, and returns what the caller must do. Uses no clock, no randomness and no await. */
 export function step(state: RaftState, input: RaftInput): RaftReady {
   const owed: Owed = { messages: [], commitIndex: 0 };
   const wasLeader = state.role === "leader";
@@ -163,7 +161,7 @@ function take(state: RaftState, owed: Owed, input: RaftInput): void {
 }
 
 function persisted(state: RaftState, owed: Owed, index: number, term: number): void {
-  // A late completion, for a tail that has been overwritten since, carries a term that the log no longer has at this index.
+  // Ignore the late completion of a write whose entries were overwritten since: the log no longer has its term at this index.
   if (state.terms.at(index) !== term || index <= state.durableIndex) return;
   state.durableIndex = index;
   if (state.role === "leader") notePersisted(state, owed);
@@ -176,8 +174,7 @@ function stateSaved(
   saved: { readonly term: number; readonly vote: string },
 ): void {
   const isNews = noteStateSaved(state, owed, saved);
-  // Raft §5.2: a candidate counts its own vote only once it is durable. Before, it could vote for another node after a
-  // crash.
+  // Raft §5.2: a candidate counts its own vote only once the vote is durable. Until then, a crash could make it vote again for another node.
   if (isNews && state.role === "candidate") noteVote(state, owed, state.nodeId, true);
 }
 

@@ -1,12 +1,12 @@
-// Limits of the consensus. Production uses `RAFT_TUNING`. The simulators choose small values at random, so that a few
+// Limits of Raft. Production uses `RAFT_TUNING`. The simulators choose small values at random, so that a few
 // entries are enough to reach code that production reaches only under load.
 
 /** Flow-control limits of Raft. */
 export interface RaftTuning {
-  /** Limits of what is in flight to one follower: bytes of entries, and messages that carry them. */
+  /** Limits of what is in flight to one follower: bytes of log entries, and AppendEntries messages that carry them. */
   readonly inflightBytesMax: number;
   readonly inflightMessagesMax: number;
-  /** Maximum number of messages held back until the term and vote are durable. Further ones are dropped, as by a network. */
+  /** Maximum number of Raft messages held back until the term and vote are durable. Further ones are dropped, as by a network. */
   readonly heldMessagesMax: number;
 }
 

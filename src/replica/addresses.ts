@@ -1,9 +1,9 @@
-// Addresses of the other nodes. The configured list overrides the membership.
+// Finds the addresses of the other nodes. An address in the configured node list overrides the one in the stored membership.
 
 import type { Membership } from "../model/cluster.ts";
 import type { PeerAddress } from "./ports.ts";
 
-/** Addresses of all nodes that a node connects to: the members, and listed nodes that are not members yet. */
+/** Addresses of all nodes that a node connects to: the cluster members, and configured nodes that are not members yet. */
 export function peersOf(
   ownId: string,
   membership: Membership,
@@ -32,7 +32,7 @@ export const isOtherThan = (
   (listed.length !== members.length ||
     !listed.every((known) => members.some(({ nodeId }) => nodeId === known.nodeId)));
 
-/** Guesses a node's HTTP URL before the first connection to it: one port above its port for peers. Empty if it is not listed. */
+/** Guesses a node's HTTP URL before the first connection to it: one port above its peer port. Empty if the node is not configured. */
 export function guessHttpUrl(nodeId: string, listed: readonly PeerAddress[]): string {
   const address = listed.find((known) => known.nodeId === nodeId);
   if (address === undefined) return "";

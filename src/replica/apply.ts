@@ -1,5 +1,5 @@
-// Applies committed entries to the state of topics and of keys. The result depends on the log alone. The leader has decided
-// each outcome, and this code verifies it: a difference is a broken invariant that stops the node.
+// Applies committed log entries to the topics and the key-value store. The result depends on the log alone. The leader has
+// decided each outcome, and this code verifies it: a difference is a broken invariant that stops the node.
 
 import { isKvCommand, type KvState, type Namespace } from "../kv/mod.ts";
 import { assert } from "../lib/assert.ts";
@@ -18,31 +18,31 @@ import { COMMAND, CommandCursor } from "../model/command-codec.ts";
 import type { TopicsState } from "../topics/mod.ts";
 import type { WaitingReaders } from "./waiters.ts";
 
-/** Applies entries one by one, in log order. */
+/** Applies committed log entries to the node's state one by one, in log order. */
 export class Applier {
-  /** Readers that wait for new records; undefined while the log is recovered. */
+  /** Consumers that wait for new records; undefined while the log is being recovered. */
   readers: WaitingReaders | undefined;
   /** Called when a command has created, changed or deleted a topic; not for new records. */
   onTopicChange: (topicId: number) => void = () => undefined;
-  /** Called when an entry has changed a namespace. */
+  /** Called when an applied log entry has changed a namespace of the key-value store. */
   onKeyChange: (namespace: Namespace, index: number) => void = () => undefined;
-  /** Called with a membership and the index of the entry that states it. */
+  /** Called when a log entry with a cluster membership is applied, with the membership and the entry's index. */
   onConfigured: (membership: Membership, index: number) => void = () => undefined;
-  /** The last membership that was applied. */
+  /** The last cluster membership that was applied, and the index of its log entry. */
   configured: { readonly membership: Membership; readonly index: number } | undefined;
   readonly #state: TopicsState;
   readonly #kv: KvState;
   readonly #commands = new CommandCursor();
   appliedIndex: number;
 
-  /** @param appliedIndex Index of the last entry that the given state includes. */
+  /** @param appliedIndex Index of the last log entry that the given state includes. */
   constructor(state: TopicsState, kv: KvState, appliedIndex: number) {
     this.#state = state;
     this.#kv = kv;
     this.appliedIndex = appliedIndex;
   }
 
-  /** Applies one entry, which lies completely in `bytes` from `at` on. `header` is its decoded header. */
+  /** Applies one committed log entry, which lies completely in `bytes` from `at` on. `header` is its decoded header. */
   apply(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
     assert(
       header.index === this.appliedIndex + 1,
@@ -89,24 +89,24 @@ export class Applier {
   }
 }
 
-/** An entry in memory that is not applied yet. */
+/** A complete log entry in memory that is not applied yet. */
 export interface SealedEntry {
   readonly index: number;
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Position of the entry's header in `bytes`. */
+  /** Position of the log entry's header in the buffer `bytes`. */
   readonly at: number;
-  /** The write buffer that holds the entry and is pinned for it; undefined for an entry that was recovered at start-up. */
+  /** The write buffer that holds the log entry and is pinned for it; undefined for an entry that was recovered at start-up. */
   readonly slab: Slab | undefined;
 }
 
-/** Entries that are not applied yet, in the order of the log. Their memory is kept until they are applied or truncated. */
+/** The log entries that are not applied yet, in log order. Their memory is kept until they are applied or truncated. */
 export class UnappliedEntries {
   readonly #entries: SealedEntry[] = [];
   readonly #header = newEntryHeader();
   #bytes = 0;
 
-  /** Total size of the entries that are not applied yet. */
+  /** Total size in bytes of the log entries that are not applied yet. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -115,15 +115,15 @@ export class UnappliedEntries {
     return this.#entries.length === 0;
   }
 
-  /** Adds the next entry. */
+  /** Adds the next log entry to the queue of entries that wait to be applied. */
   add(entry: SealedEntry): void {
     this.#entries.push(entry);
     this.#bytes += sizeOf(entry);
   }
 
   /**
-   * Applies the entries up to `until` and releases their memory. Returns the position of the last one; undefined when there was
-   * none.
+   * Applies the log entries up to the index `until` and releases their memory. Returns the position of the last applied
+   * entry; undefined when there was none.
    */
   apply(until: number, applier: Applier): ChainEnd | undefined {
     let count = 0;
@@ -139,7 +139,7 @@ export class UnappliedEntries {
     return count === 0 ? undefined : chainOf(this.#header);
   }
 
-  /** For a truncation at `index`: the first entry to remove, and the last one to keep (`applied` if it is already applied). */
+  /** For a log truncation at `index`: the first entry to remove, and the last entry to keep (`applied` if that entry is already applied). */
   cutAt(index: number, applied: ChainEnd): { readonly first: SealedEntry; readonly end: ChainEnd } {
     const at = this.#at(index);
     const first = this.#entries[at];
@@ -150,7 +150,7 @@ export class UnappliedEntries {
     return { first, end: chainOf(this.#header) };
   }
 
-  /** Releases the entries from `index` on, which are truncated from the log. */
+  /** Releases the memory of the unapplied entries from `index` on, which are truncated from the log. */
   cut(index: number): void {
     for (const entry of this.#entries.splice(this.#at(index))) this.#letGo(entry);
   }
@@ -165,5 +165,5 @@ export class UnappliedEntries {
   }
 }
 
-/** An entry begins with its length. */
+/** The size in bytes of a log entry, read from its first field. */
 const sizeOf = (entry: SealedEntry): number => entry.view.getUint32(entry.at, true);

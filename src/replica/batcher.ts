@@ -1,6 +1,7 @@
-// Builds log entries in a slab of the tail buffer, from where they are written to disk, after the space for the write's frame.
-// Records are encoded once, in order of arrival. Sealing an entry sorts them into one chunk per partition. Requests that arrive
-// while a write is in flight share the next write, so batches grow with the load and need no linger timer.
+// Builds log entries in a write buffer, after the space for the write's frame header. They are written to disk from that
+// buffer. Records are encoded once, in order of arrival. Sealing (closing) an entry sorts them into one batch per
+// partition. Requests that arrive while a write is in flight share the next write, so batches grow with the load and need
+// no linger timer.
 
 import { assert } from "../lib/assert.ts";
 import { ByteWriter } from "../lib/bytes.ts";
@@ -25,10 +26,10 @@ import type { SealedEntry } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
 import { REPLICA_TUNING } from "./tuning.ts";
 
-/** Space at the end of an entry for its padding. */
+/** Bytes reserved at the end of a log entry for its padding. */
 const PADDING_BYTES = 8;
 
-/** Gives each entry its index and term. */
+/** The part of Raft that gives each new log entry its index and term. */
 type Proposer = Pick<Consensus, "propose">;
 
 /** Receives each log entry as soon as it is sealed (closed, with its index and term). */
@@ -47,7 +48,7 @@ interface OpenChunk {
 
 /** Batches requests into log entries, and entries into disk writes. The entry and write being filled are called open. */
 export class Batcher {
-  /** Writes that are closed and wait for the disk. */
+  /** Completed batches of log entries that wait to be written to the disk. */
   readonly queue: SealedWrite[] = [];
   /** Number of requests accepted so far. A rising count shows that more requests are arriving. */
   added = 0;
@@ -60,7 +61,7 @@ export class Batcher {
   /** The last log entry that was sealed: closed, and given its index and term. */
   #chain: ChainEnd;
 
-  // The buffer of the write that is being filled.
+  // The buffer in which the next disk write is being built.
   #slab: Slab | undefined;
   #writeStart = 0;
   /** The buffer position that the disk write being built must not pass, given the buffer size and the write size limit. */
@@ -68,10 +69,10 @@ export class Batcher {
   #writeEntries = 0;
   #writeFirstIndex = 0;
   #writePreviousChecksum = 0;
-  /** Position in the write buffer at which the next entry begins. */
+  /** Position in the write buffer at which the next log entry begins. */
   #entryStart = 0;
 
-  // State of the entry that is being filled.
+  // State of the log entry that is being built.
   #isOpen = false;
   #dataEnd = 0;
   #timestampMs = 0;
@@ -87,7 +88,7 @@ export class Batcher {
 
   /**
    * @param options.chain The last entry of the log.
-   * @param options.writeBytesMax The largest write: what a new segment can hold.
+   * @param options.writeBytesMax Maximum size of a disk write: what a new segment can hold.
    * @param options.entryDataBytesMax An entry is closed at this many bytes, or after one request that is larger.
    * @param options.now Returns the timestamp for a new entry.
    */
@@ -119,12 +120,12 @@ export class Batcher {
     return this.#isOpen;
   }
 
-  /** Whether nothing waits to be submitted to the disk. */
+  /** Whether no log entry waits to be submitted to the disk. */
   get isEmpty(): boolean {
     return !this.#isOpen && this.#slab === undefined && this.queue.length === 0;
   }
 
-  /** Timestamp of the entry that is being filled. */
+  /** Timestamp of the log entry that is being built. */
   get timestampMs(): number {
     assert(this.#isOpen, "An entry must be open");
     return this.#timestampMs;
@@ -163,7 +164,7 @@ export class Batcher {
     this.#writePreviousChecksum = this.#chain.checksum;
   }
 
-  /** Bytes that the records of a request take in an entry. */
+  /** Bytes that the records of a produce request take in a log entry. */
   static dataBytes(request: ProduceRequest): number {
     const keyBytes = request.key === undefined ? -1 : request.key.length;
     const headersBytes = request.headers === undefined ? -1 : request.headers.length;
@@ -180,7 +181,7 @@ export class Batcher {
     return bytes;
   }
 
-  /** Adds a request's records to the open entry, in which `open` has reserved the space. */
+  /** Adds a produce request's records to the log entry being built, in which `open` has reserved the space. */
   addRecords(
     topicId: number,
     partition: number,
@@ -250,7 +251,7 @@ export class Batcher {
     else this.#runs.push(at, start, end);
   }
 
-  /** Appends a command to the open entry, in which `open` has reserved the space. */
+  /** Appends a command to the log entry being built, in which `open` has reserved the space. */
   addCommand(write: (writer: ByteWriter) => void): void {
     assert(this.#isOpen, "An entry must be open");
     write(this.#commands);
@@ -258,14 +259,14 @@ export class Batcher {
     this.added += 1;
   }
 
-  /** Appends the empty entry that opens a term. */
+  /** Appends the no-op log entry with which a new leader begins its term. */
   addNoOp(): void {
     if (this.#isOpen) this.seal();
     this.open(0);
     this.#sealAs(ENTRY_KIND.noOp);
   }
 
-  /** Closes the open entry and gives it its index and term. @param isConfiguration Whether it states a membership. */
+  /** Closes the log entry being built, and gives it its index and term. @param isConfiguration Whether it is a membership change. */
   seal(isConfiguration = false): void {
     this.#sealAs(ENTRY_KIND.commands, isConfiguration);
   }
@@ -335,7 +336,7 @@ export class Batcher {
     if (this.#writeEntries === 0) this.#closeWrite();
   }
 
-  /** Appends an unchanged entry that another node has sealed. It must follow the last entry. */
+  /** Appends a log entry received from another node, unchanged. It must follow the last entry of this node's log. */
   addEntry(bytes: Uint8Array, at: number, header: EntryHeader): void {
     assert(!this.#isOpen, "A node that receives entries must have no open entry of its own");
     assert(
@@ -356,8 +357,8 @@ export class Batcher {
   }
 
   /**
-   * Removes every entry after `end` that was not submitted to the disk. `first` is the first removed entry. The caller releases
-   * the pins of the removed entries.
+   * For a log truncation: removes every entry after `end` that was not submitted to the disk. `first` is the first removed
+   * entry. The caller unpins the write buffers of the removed entries.
    */
   cut(end: ChainEnd, first: SealedEntry): void {
     assert(!this.#isOpen, "Entries must be truncated only while none is open");
@@ -380,7 +381,7 @@ export class Batcher {
     this.queue.push({ ...cut, end: first.at, entryCount, chain: end });
   }
 
-  /** Reorders the records of the open entry, so that those of each partition are contiguous. */
+  /** Reorders the records of the log entry being built, so that those of each partition are contiguous. */
   #gather(slab: Slab, dataStart: number): void {
     const bytes = this.#dataEnd - dataStart;
     if (this.#scratch.length < bytes)
@@ -402,7 +403,7 @@ export class Batcher {
     }
   }
 
-  /** Returns the next write for the disk. When none waits, closes the open entry and its write first. */
+  /** Returns the next write for the disk. If no write is queued, first closes the log entry and the write that are being built. */
   take(): SealedWrite | undefined {
     if (this.queue.length === 0) {
       if (this.#isOpen) this.seal();

@@ -1,5 +1,5 @@
-// What the leader proposes for the whole cluster by itself: its settings, and the use of newer commands in the log once all members
-// support them.
+// The changes that the leader proposes without a client request: its settings, and a higher feature level (newer log
+// commands) once all members support it.
 
 import { dataFormat } from "../log/mod.ts";
 import type { ControlCommand } from "../model/command-codec.ts";
@@ -9,7 +9,7 @@ import type { Consensus } from "./consensus.ts";
 import type { ReplicaOptions } from "./options.ts";
 import type { Writes } from "./writes.ts";
 
-/** Settings and feature level of the cluster, on one node. */
+/** Proposes and tracks the cluster-wide settings and the feature level, on one node. */
 export class ClusterSettings {
   /** The feature level at the last call of `saveFormat`; undefined before the first. */
   savedLevel: number | undefined;
@@ -19,7 +19,7 @@ export class ClusterSettings {
   readonly #wanted: ReplicaOptions["settings"];
   /** Version of the data format that `meta.json` states. */
   #format: number;
-  /** Entries up to this index may raise the feature level, and must be applied before it is raised again. */
+  /** Log entries up to this index may raise the feature level, and must be applied before it is raised again. */
   #proposedIndex = 0;
 
   /** @param wanted Settings that this node proposes when it becomes the leader. */
@@ -36,7 +36,7 @@ export class ClusterSettings {
     this.#format = consensus.identity.meta.format;
   }
 
-  /** The highest feature level that a member supports; undefined while it is not connected. */
+  /** The highest feature level that a cluster member supports; undefined while the member is not connected. */
   levelOf(nodeId: string): number | undefined {
     const { self, transport } = this.#consensus;
     if (nodeId === self.nodeId) return self.featureLevel;
@@ -44,7 +44,7 @@ export class ClusterSettings {
     return isConnected ? hello?.featureLevel : undefined;
   }
 
-  /** Proposes the settings of this node, which has become the leader. */
+  /** Proposes this node's settings for the whole cluster, after the node has become the leader. */
   propose(): void {
     const { membership, raft, self } = this.#consensus;
     const { featureLevel, idempotencyKeysMax, idempotencyTtlMs } = this.#state;
@@ -67,7 +67,7 @@ export class ClusterSettings {
     const { isSavingMembership, logger, membership, raft, self } = this.#consensus;
     const { featureLevel } = this.#state;
     if (featureLevel >= self.featureLevel || this.#proposedIndex > appliedIndex) return;
-    // A node that is being added may run an older version.
+    // Do not raise the feature level during a membership change: a node that is being added may run an older version.
     if (!mayChangeConfiguration(raft) || isSavingMembership) return;
     const level = Math.min(...membership.members.map(({ nodeId }) => this.levelOf(nodeId) ?? 0));
     if (level <= featureLevel) return;
@@ -75,7 +75,7 @@ export class ClusterSettings {
     this.#proposedIndex = this.#writes.propose([{ kind: "featureLevel", level }]);
   }
 
-  /** States in `meta.json` when older versions of the program can no longer read this log. */
+  /** Updates the format version in `meta.json` once the feature level means that older versions of Ayder can no longer read the log. */
   saveFormat(): void {
     this.savedLevel = this.#state.featureLevel;
     const format = dataFormat(this.savedLevel);

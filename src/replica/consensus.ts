@@ -1,5 +1,5 @@
-// Raft on one node, and what Raft needs from the node: it gets inputs, its term, vote and membership are saved, and its messages
-// are sent. Everything else that follows from an input is passed on through `RaftEffects`.
+// Drives the Raft state machine on one node: feeds it inputs, saves its term, vote and membership, and sends its messages.
+// All other results of an input go to the replica through `RaftEffects`.
 
 import type { Logger } from "../lib/logger.ts";
 import { type HardState, type Identity, SegmentLog } from "../log/mod.ts";
@@ -15,23 +15,23 @@ import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
 /** Callbacks by which a Raft step acts on the rest of the replica, in the order in which they are called. */
 export interface RaftEffects {
-  /** This node is no longer the leader. */
+  /** Called when this node is no longer the leader. */
   readonly lose: () => void;
-  /** Another leader has written other entries in place of those from `index` on. */
+  /** Called to truncate the log from `index` on, because a new leader has written other entries in their place. */
   readonly truncate: (index: number) => void;
   /** A majority has confirmed the leadership: the read with the id `context` may be answered once `index` is applied. */
   readonly confirmRead: (context: number, index: number) => void;
-  /** The leader offers a snapshot: its log files up to `index`. */
+  /** Called when the leader offers a snapshot: its log files up to `index`. */
   readonly takeOffer: (from: string, index: number) => void;
-  /** Raft cannot confirm the leadership for the linearizable read with the id `context`. */
+  /** Called when Raft cannot confirm the leadership for the linearizable read with the id `context`. */
   readonly failRead: (context: number) => void;
-  /** This node has become the leader. */
+  /** Called when this node has become the leader. */
   readonly lead: () => void;
   /** Runs one iteration of the replica's loop. Never called by a Raft step: `wantTurn` schedules it. */
   readonly turn: () => void;
 }
 
-/** The consensus state of one node, in memory and on disk. */
+/** The Raft state of one node, in memory and on disk. */
 export class Consensus {
   readonly tuning: ReplicaTuning;
   readonly clock: Clock;
@@ -42,9 +42,9 @@ export class Consensus {
   readonly self: PeerHello;
   readonly log: SegmentLog;
   readonly raft: RaftState;
-  /** How far the logs of the other members are durable. */
+  /** The last durable log index of each other cluster member. */
   readonly positions: PeerPositions;
-  /** Index of the last entry that this node has proposed as a leader. */
+  /** Index of the last log entry that this node has proposed as the leader. */
   proposedIndex = 0;
   readonly #effects: RaftEffects;
   readonly #requestTurn: RequestTurn;
@@ -98,23 +98,23 @@ export class Consensus {
     return this.#hardState.membership;
   }
 
-  /** Index of the entry with the newest membership that is applied, saved or not. */
+  /** Index of the log entry with the newest applied cluster membership, whether that is saved yet or not. */
   get configurationIndex(): number {
     return this.#hardState.configurationIndex;
   }
 
-  /** Whether a membership is applied and not saved yet. */
+  /** Whether a new cluster membership is applied, but not saved to disk yet. */
   get isSavingMembership(): boolean {
     return this.#hardState.configurationIndex !== this.raft.configurationIndex;
   }
 
-  /** On the leader: whether a change of the members is proposed, and not applied and saved yet. */
+  /** On the leader: whether a membership change is proposed, and not applied and saved yet. */
   get isChangingMembers(): boolean {
     const { pendingConfigurationIndex, appliedIndex } = this.raft;
     return pendingConfigurationIndex > appliedIndex || this.isSavingMembership;
   }
 
-  /** Index of the last entry that is committed, and durable on this node. */
+  /** Index of the last log entry that is both committed and durable on this node. */
   get durableCommit(): number {
     return Math.min(this.raft.commitIndex, this.log.syncedIndex);
   }
@@ -141,19 +141,19 @@ export class Consensus {
     return ready;
   }
 
-  /** Proposes one entry to Raft, and returns its index and term. @param isConfiguration Whether the entry states a membership. */
+  /** Proposes one log entry to Raft, and returns its index and term. @param isConfiguration Whether the entry is a membership change. */
   propose(isConfiguration: boolean): { readonly index: number; readonly term: number } {
     this.drive({ kind: "proposed", entries: 1, isConfiguration });
     this.proposedIndex = this.raft.lastIndex;
     return { index: this.proposedIndex, term: this.raft.term };
   }
 
-  /** Drops what a follower has acknowledged: it may not have those entries any more. */
+  /** Forgets which log entries a follower has acknowledged: it may not have those entries any more. */
   forget(nodeId: string): void {
     this.drive({ kind: "forget", nodeId });
   }
 
-  /** Sends a control message to a peer. */
+  /** Sends a peer a control message: one that is not part of Raft. */
   sendControl(to: string, message: ControlMessage): void {
     this.transport.send(to, "urgent", [encodeControl(message, this.clock.wallMs())]);
   }
@@ -170,7 +170,7 @@ export class Consensus {
     this.#isTurnRequested = false;
   }
 
-  /** Saves a membership that an applied entry states. */
+  /** Saves the cluster membership of an applied log entry to disk. */
   saveMembership(membership: Membership, configurationIndex: number): void {
     this.#hardState = { ...this.#hardState, membership, configurationIndex };
     this.#saveState();
@@ -182,7 +182,7 @@ export class Consensus {
     this.log.saveState(this.#hardState);
   }
 
-  /** Saves how far the logs of all members are durable: the next start then notices when a file or its end is missing. */
+  /** Saves the last durable log index of every member, so that the next start notices when a log file or its end is missing. */
   savePosition(): void {
     const { commitIndex, positions } = this.#hardState;
     const isNews = this.positions.save(this.membership).join() !== positions?.join();

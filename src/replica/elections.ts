@@ -1,6 +1,6 @@
-// Decides when this node stands for election; `src/raft` decides who can be elected. In a new cluster, the node that founded it
-// stands as soon as a majority of the voters has joined. The others delay their own first elections, so that none of them comes
-// first.
+// Decides when this node starts an election; `src/raft` decides who can be elected. In a new cluster, the node that
+// bootstrapped it starts an election as soon as a majority of the voters has joined. The other nodes delay their first
+// elections, so that none of them comes first.
 
 import { isAlone } from "../model/cluster.ts";
 import type { Consensus } from "./consensus.ts";
@@ -14,7 +14,7 @@ export class Elections {
   readonly #consensus: Consensus;
   readonly #joining: Joining | undefined;
   readonly #random: () => number;
-  /** Remaining ticks for which this node leaves the first election to the node that founded the cluster. */
+  /** Remaining ticks for which this node starts no election, so that the node that bootstrapped the cluster is elected first. */
   #ticksLeft: number;
   /** Number of voters that could be reached when this node last stood for election. */
   #votersAsked = 0;
@@ -26,7 +26,7 @@ export class Elections {
     this.#ticksLeft = cluster.electionTicks * TIMEOUTS_FOR_FOUNDER;
   }
 
-  /** Counts a tick towards the election timeout, unless this node stands for election at once or waits for the founder. */
+  /** Counts a tick towards the election timeout, unless this node starts an election at once or waits for the bootstrap node's election. */
   tick(): void {
     const { membership, raft, self } = this.#consensus;
     // The only voter needs no other vote, and so does not wait for its election timeout.

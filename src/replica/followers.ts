@@ -1,4 +1,4 @@
-// Replicates the leader's log to its followers. Reads the entries that each follower lacks, from memory in the same turn or
+// Replicates the leader's log to its followers. Reads the entries that each follower lacks, from memory at once or
 // from disk, and passes them to the transport as far as flow control allows. A slow follower does not delay the others.
 
 import type { EntrySpan } from "../log/mod.ts";
@@ -8,16 +8,16 @@ import type { Consensus } from "./consensus.ts";
 import type { Healing } from "./healing/healing.ts";
 import { encodeRaft } from "./peer-codec.ts";
 
-/** Sends appends to every follower. */
+/** Sends the leader's log entries (AppendEntries) to every follower. */
 export class Followers {
   readonly #consensus: Consensus;
   readonly #batcher: Batcher;
   readonly #healing: Healing;
   readonly #catchUpBytes: number;
-  /** Followers whose entries are being read from disk. */
+  /** The followers for which the leader is currently reading log entries from disk. */
   readonly #reading = new Set<string>();
 
-  /** @param catchUpBytes A follower that lacks more bytes of the log than this gets files instead. */
+  /** @param catchUpBytes A follower that lags by more bytes of the log than this gets a snapshot instead of entries. */
   constructor(consensus: Consensus, batcher: Batcher, healing: Healing, catchUpBytes: number) {
     this.#consensus = consensus;
     this.#batcher = batcher;
@@ -35,7 +35,7 @@ export class Followers {
   #serve(to: string): void {
     const { raft, log, transport, tuning } = this.#consensus;
     if (this.#reading.has(to) || !transport.link(to).isConnected) return;
-    // Only entries that were submitted to this node's disk can be read from the tail buffer and sent.
+    // Only log entries that were submitted to this node's disk can be read from the in-memory tail of the log and sent.
     const placedIndex = log.placedEnd.index;
     for (let i = 0; i < tuning.appendsPerTurnMax; i++) {
       const next = nextAppend(raft, to);
@@ -46,8 +46,8 @@ export class Followers {
       }
       const { prevIndex, lastIndex } = next;
       if (lastIndex === prevIndex) {
-        // An empty append only carries the commit index. Skip it if a write is pending: that write's append carries the
-        // commit index too, and so do heartbeats if the write takes long.
+        // An empty AppendEntries only carries the commit index. Skip it if a write is pending: that write's AppendEntries
+        // carries the commit index too, and so do heartbeats if the write takes long.
         const isNewsAlone = raft.progress.get(to)?.state === "replicate";
         if (!isNewsAlone || this.#batcher.isEmpty) this.#send(to, prevIndex, undefined);
         return;
@@ -58,10 +58,10 @@ export class Followers {
         this.#healing.offer(to, prevIndex + 1, missingBytes);
         if (raft.progress.get(to)?.state === "snapshot") return;
       }
-      // A follower that is served from disk gets one message at a time, which limits the load on both disks.
+      // A follower whose entries must be read from disk gets one message at a time, which limits the load on its disk and the leader's.
       const isWaitedFor = (raft.progress.get(to)?.inflightMessages ?? 0) > 0;
       if (isWaitedFor && !log.entries.isInMemory(prevIndex + 1)) {
-        // The follower may have missed the entries in flight. The reply to an empty append tells whether it did.
+        // The follower may have missed the entries in flight. The reply to an empty AppendEntries tells whether it did.
         if (raft.progress.get(to)?.isAppendDue === true) this.#send(to, prevIndex, undefined);
         return;
       }
@@ -90,7 +90,7 @@ export class Followers {
       log.entries.release(span);
       this.#consensus.wantTurn();
     };
-    // The log reader reports damage itself, which stops the node or starts a repair.
+    // Ignore a failed read of entries here: the log reader reports damage itself, which stops the node or starts a repair.
     reading.then(done, () => done(undefined));
   }
 
@@ -99,7 +99,7 @@ export class Followers {
     const lastIndex = span === undefined ? prevIndex : span.lastIndex;
     const parts = [encodeRaft(makeAppend(raft, to, prevIndex, lastIndex), clock.wallMs())];
     for (const { bytes, start, end } of span?.slices ?? []) parts.push(bytes.subarray(start, end));
-    // All appends use one priority, so that they stay in order: an empty append refers to the ones before it.
+    // All AppendEntries messages use one send priority, so that they stay in order: an empty one refers to the entries before it.
     if (!transport.send(to, "bulk", parts)) return false;
     this.#consensus.drive({ kind: "sent", to, prevIndex, lastIndex, bytes: span?.bytes ?? 0 });
     return true;

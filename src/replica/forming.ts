@@ -1,5 +1,5 @@
 // Forms a new cluster. A node that belongs to no cluster never votes: it tells the nodes of its configured list that it is
-// empty, and waits. When every listed node has reported the same list, one of them founds the cluster, and tells the others. A
+// empty, and waits. When every listed node has reported the same list, one of them bootstraps the cluster, and tells the others. A
 // node that has moved its data to `quarantine/` is not empty: it says so, and waits for a cluster that has a copy of the data.
 
 import { FatalError } from "../lib/fatal.ts";
@@ -16,16 +16,16 @@ export interface ListedNode extends PeerAddress {
   readonly priority: number;
 }
 
-/** Dependencies and settings of a node without a cluster. */
+/** Dependencies and settings for a node that belongs to no cluster yet, and must form or join one. */
 export interface FormingOptions {
   readonly disk: Disk;
   readonly identity: Identity;
   readonly transport: Transport;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** All nodes that the cluster will consist of, this one included. */
+  /** All nodes that the new cluster will consist of, including this node. */
   readonly nodes: readonly ListedNode[];
-  /** Whether this node founds the cluster. When no node is marked so, the one with the highest priority does. */
+  /** Whether this node bootstraps the cluster. If no node is configured to do so, the node with the highest priority does. */
   readonly isBootstrap: boolean;
   readonly httpUrl: string;
   /** The highest feature level that this node supports. */
@@ -46,7 +46,7 @@ const NO_LIST = "";
 
 /** Bootstraps a new cluster or joins an existing one, when a node starts with an empty data directory. */
 export class Forming {
-  /** Identity of this node, once it belongs to a cluster. */
+  /** The identity of this node, set once it has formed or joined a cluster. */
   formed: Identity | undefined;
   /** Whether this node founded the cluster or joined it. */
   joining: Joining = "joined";
@@ -84,7 +84,7 @@ export class Forming {
     options.transport.setPeers(options.nodes.filter((node) => node.nodeId !== nodeId));
   }
 
-  /** Handles messages of peers and sends what is due. True: this node belongs to a cluster now. */
+  /** Handles the peers' messages about forming a cluster, and sends those that are due. Returns true once this node belongs to a cluster. */
   turn(): boolean {
     for (const delivery of this.#options.transport.poll()) {
       if (this.formed !== undefined) break;
@@ -104,7 +104,7 @@ export class Forming {
       logger.info("joining_cluster", { node: from.nodeId, cluster_id: message.clusterId });
       this.#join(message.clusterId, message.membership);
     } else if (message.kind !== "empty") {
-      // Ignore all other messages: they concern a cluster that this node does not belong to.
+      // Ignore all other peer messages: they concern a cluster that this node does not belong to.
     } else if (message.nodes === NO_LIST || message.nodes !== this.#list) {
       this.#empty.delete(from.nodeId);
       // A peer repeats its node list several times a second: log a mismatch only once.
@@ -135,7 +135,7 @@ export class Forming {
     logger.info("waiting_for_peers", { missing: missing.map(({ nodeId }) => nodeId).join(",") });
   }
 
-  /** Founds the cluster when all listed nodes have reported and this node is the founder. */
+  /** Bootstraps the cluster, if this node is the one to do so and all configured nodes have reported. */
   #found(): void {
     const { identity, isBootstrap, nodes, httpUrl, randomId, logger } = this.#options;
     const own = identity.meta.nodeId;

@@ -6,7 +6,7 @@ import type { UnappliedEntries } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
 import type { PeerAddress } from "./ports.ts";
 
-/** Bytes of a write besides a request's data: frame, header, one chunk command, one key, padding. */
+/** Bytes that a log write needs besides a request's data: write frame, entry header, one chunk command, one key, padding. */
 const ENTRY_OVERHEAD_BYTES = 1024;
 
 const NOT_READY = refuse("not_ready", "The node is not ready to take writes");
@@ -35,8 +35,8 @@ export class Gate {
   #redirectUrl = "";
 
   /**
-   * @param addresses Configured nodes.
-   * @param requestBytesMax Bytes that one request may put into the log, if an entry can hold as many.
+   * @param addresses The nodes in the configured list.
+   * @param requestBytesMax Maximum bytes that one request may put into the log, if a log entry can hold as many.
    */
   constructor(
     consensus: Consensus,
@@ -56,11 +56,11 @@ export class Gate {
     return this.isEstablished && !this.isStopping;
   }
 
-  /** The refusal for writes at this node; undefined when it accepts them. */
+  /** The error with which this node refuses writes; undefined when it accepts them. */
   get refusal(): Refusal | undefined {
     const { log, raft, tuning } = this.#consensus;
     if (this.isLeading) {
-      // The next leader must have every entry before it takes over, so no writes are accepted until then.
+      // During a leadership transfer no writes are accepted: the next leader must have every entry before it takes over.
       if (raft.transferee !== undefined) return HANDING_OVER;
       if (log.isOut) return this.diskRefusal;
       return this.#unapplied.bytes > tuning.uncommittedBytesMax ? NO_QUORUM : undefined;
@@ -78,12 +78,12 @@ export class Gate {
     return this.#redirect;
   }
 
-  /** The refusal for a request that only the leader can answer, sent by a node that no longer leads. */
+  /** The error with which a node that is no longer the leader refuses a request that only the leader can answer. */
   get refusalOfOthers(): Refusal {
     return this.refusal ?? NOT_LEADER;
   }
 
-  /** The refusal for new records while the disk is full; undefined while it has space. */
+  /** The error with which new records are refused while the disk is full; undefined while the disk has space. */
   get diskRefusal(): Refusal | undefined {
     const { log } = this.#consensus;
     if (!log.isFull) return undefined;
@@ -103,7 +103,7 @@ export class Gate {
     else logger.info("disk_has_space", fields);
   }
 
-  /** The refusal for a request that takes this many bytes of an entry; undefined when it fits. */
+  /** The error for a request that is too large because it takes this many bytes of a log entry; undefined when the request fits. */
   sizeRefusal(bytes: number): Refusal | undefined {
     const max_bytes = this.#requestBytesMax;
     if (bytes <= max_bytes) return undefined;

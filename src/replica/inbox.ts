@@ -1,4 +1,4 @@
-// Takes what has arrived from the other nodes, and passes it to the part of the replica that it concerns.
+// Receives the messages of the other nodes, and dispatches each to the component of the replica that handles it.
 
 import { assert } from "../lib/assert.ts";
 import { viewOf } from "../lib/bytes.ts";
@@ -38,7 +38,7 @@ export class Inbox {
     this.#intake = intake;
   }
 
-  /** Handles everything that has arrived since the last call. */
+  /** Handles all messages and connection events from peers that have arrived since the last call. */
   receive(): void {
     const { consensus, healing, members } = this.#to;
     const { logger, transport } = consensus;
@@ -132,7 +132,7 @@ export class Inbox {
 
 const isCandidacy = ({ kind }: RaftMessage): boolean => kind === "vote" || kind === "preVote";
 
-/** Whether a message is a vote or an acknowledgement. These count only if the sender's incarnation is in the membership. */
+/** Whether a Raft message is a vote or an acknowledgement. These count only if the membership lists the sender's incarnation (data id). */
 const isCounted = ({ kind }: RaftMessage): boolean =>
   kind === "appendReply" ||
   kind === "heartbeatReply" ||

@@ -1,6 +1,7 @@
-// Decides whose messages count. Every data directory has an incarnation, and the membership names the one that counts of each member.
-// A node that runs on an old copy of its directory does not know its later votes and acknowledgements: its peers notice that, and it
-// takes a new incarnation. A node that was offline when it was removed from the cluster is told so.
+// Decides which peers' votes and acknowledgements count. Every data directory has an id, its incarnation, and the
+// membership names each member's valid incarnation. A node that runs on an old copy of its directory does not know its
+// later votes and acknowledgements: its peers notice that, and it takes a new incarnation. A node that was offline when it
+// was removed from the cluster is told so.
 
 import type { Membership } from "../model/cluster.ts";
 import type { Consensus } from "./consensus.ts";
@@ -9,11 +10,11 @@ import type { PeerAddress, PeerHello } from "./ports.ts";
 
 /** Tracks each member's incarnation (the id of its copy of the data), to detect members that have lost data. */
 export class Incarnations {
-  /** Another member has reported that this node once acknowledged entries which it no longer has: it needs a new incarnation. */
+  /** Whether a peer has reported that this node no longer has entries which it once acknowledged. The node then needs a new incarnation id. */
   isOldCopy = false;
   readonly #consensus: Consensus;
   readonly #addresses: readonly PeerAddress[];
-  /** The incarnation of each member, by node id, as the current membership states it. */
+  /** The incarnation (data directory id) of each member, by node id, according to the current membership. */
   readonly #known = new Map<string, string>();
   /** Epoch of the newest membership without this node that a peer has sent. */
   #removedEpoch = 0;
@@ -52,17 +53,14 @@ export class Incarnations {
     );
   }
 
-  /**
-   * Whether the peer runs on an old copy of its directory. It must not be elected: its own vote may be the second one that it
-   * gives in that term.
-   */
+  /** Whether the peer runs on an old copy of its data directory. It must not be elected: its own vote may be its second vote in that term. */
   isOld(from: PeerHello): boolean {
     return this.#consensus.positions.lostBy(from) !== undefined;
   }
 
   /**
-   * A membership has taken effect. Drops the progress of nodes with a new incarnation: they may lack entries that the earlier one
-   * acknowledged.
+   * Called when a new membership has taken effect. Resets the replication progress of nodes with a new incarnation (data
+   * directory id): they may lack entries that they acknowledged before.
    */
   configured({ members }: Membership): void {
     for (const { nodeId, incarnation } of members) {
@@ -72,7 +70,7 @@ export class Incarnations {
     }
   }
 
-  /** A peer has connected: checks whether its log is shorter than it was. */
+  /** Called when a peer has connected: checks whether its log is shorter than it once was. */
   met(from: PeerHello): void {
     const index = this.#consensus.positions.met(from);
     if (index === undefined) return;
@@ -85,7 +83,7 @@ export class Incarnations {
     this.#consensus.forget(nodeId);
   }
 
-  /** Handles control messages about members; ignores all others. */
+  /** Handles peers' control messages about the membership and the members' log positions; ignores all others. */
   handle(from: PeerHello, message: ControlMessage): void {
     const { log, logger, self } = this.#consensus;
     if (message.kind === "position") this.#consensus.positions.reached(from, message.index);
@@ -128,12 +126,12 @@ export class Incarnations {
     if (!this.isRemoved) this.#notifyRemoved();
   }
 
-  /** Tells every other member how far this log is durable, and a member with an old copy of its data how far its log once was. */
+  /** Tells every other member how far this node's log is durable. Tells a member with an old copy of its data how far its log once reached. */
   #sendPositions(durableCommit: number): void {
     const { membership, transport } = this.#consensus;
     for (const { nodeId } of membership.members) {
       const { isConnected, hello } = transport.link(nodeId);
-      // Version 0.1.0 sends no index and does not know these messages.
+      // Skip peers of version 0.1.0: they send no log index in their handshake, and do not know position messages.
       if (!isConnected || hello?.lastIndex === undefined) continue;
       const lost = this.#consensus.positions.lostBy(hello);
       this.#consensus.sendControl(
@@ -145,10 +143,7 @@ export class Incarnations {
     }
   }
 
-  /**
-   * Sends the membership to configured nodes that are not in it: a node that was offline when it was removed does not know
-   * that.
-   */
+  /** Sends the membership to configured nodes that are not members: a node that was offline when it was removed does not know of its removal. */
   #notifyRemoved(): void {
     const { membership, self, transport } = this.#consensus;
     for (const { nodeId } of this.#addresses) {

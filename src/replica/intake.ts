@@ -1,5 +1,5 @@
-// Verifies entries that another node has sealed, before any of them is used: a node must acknowledge exactly what the leader
-// sent. A message that fails is ignored, and the leader sends it again.
+// Verifies log entries received from another node, before any of them is used: a node must acknowledge exactly what the
+// leader sent. A message that fails verification is ignored, and the leader sends it again.
 
 import { isZero, viewOf } from "../lib/bytes.ts";
 import {
@@ -20,7 +20,7 @@ export class Intake {
   readonly #header: EntryHeader = newEntryHeader();
   readonly #commands = new CommandCursor();
 
-  /** Whether `bytes` from `start` on are exactly the entries that the message states, each of them complete. */
+  /** Whether `bytes` from `start` on are exactly the log entries that the AppendEntries message announces, each of them complete. */
   isWhole(message: AppendMessage, bytes: Uint8Array, start: number): boolean {
     const header = this.#header;
     const view = viewOf(bytes);
@@ -42,8 +42,8 @@ export class Intake {
   }
 
   /**
-   * Verifies that `bytes` from `start` on are entries that continue the log after `chain`. Returns their end and number, or
-   * undefined.
+   * Verifies that `bytes` from `start` on are log entries that continue the log after `chain`. Returns the last entry and
+   * the number of entries; undefined if they are not valid.
    */
   chainFrom(
     chain: ChainEnd,
@@ -65,7 +65,7 @@ export class Intake {
     return count === 0 ? undefined : { end, count };
   }
 
-  /** Whether the entry whose header was just read is intact. Its padding has no checksum, and must be all zeros. */
+  /** Whether the received log entry whose header was just read is intact. Its padding has no checksum, and must be all zeros. */
   #holds(bytes: Uint8Array, view: DataView, at: number): boolean {
     const header = this.#header;
     if (!verifyEntry(bytes, at, header)) return false;
@@ -74,7 +74,7 @@ export class Intake {
     return isZero(bytes.subarray(end, at + header.bytes));
   }
 
-  /** Calls `take` for each entry from `firstIndex` on. The bytes must be verified. */
+  /** Calls `take` for each received log entry from `firstIndex` on. The bytes must have been verified. */
   each(
     bytes: Uint8Array,
     start: number,

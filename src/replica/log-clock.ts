@@ -1,4 +1,4 @@
-// The leader's clock for entries, kept close to the wall clocks of the cluster. The log's time never goes back.
+// The clock from which the leader timestamps log entries, kept close to the wall clocks of the cluster. Timestamps never go back.
 
 import type { Consensus } from "./consensus.ts";
 import { PeerClocks } from "./peer-clocks.ts";
@@ -13,9 +13,9 @@ const STEERING = 0.1;
 const CATCH_UP = 1;
 const FALL_BACK = 0.5;
 
-/** The leader's clock: the time that has passed since the last entry, steered towards the wall clock. */
+/** The clock for log timestamps: the last entry's timestamp plus the time that has passed since, steered towards the wall clock. */
 export class LogTime {
-  /** Whether the wall clock counts as right: it is the only one, or a majority of the nodes agrees with it. */
+  /** Whether this node's wall clock is trusted: it is the only clock, or a majority of the nodes agrees with it. */
   isClockTrusted = false;
   readonly #clock: Clock;
   readonly #farMs: number;
@@ -24,8 +24,8 @@ export class LogTime {
   #lastSuspendedMs: number;
 
   /**
-   * Continues from the timestamp of the last entry.
-   * @param farMs Beyond this distance, the log's time approaches a trusted wall clock fast.
+   * Starts the log's clock at the timestamp of the last log entry.
+   * @param farMs When the log's clock is further than this from a trusted wall clock, it is corrected fast.
    */
   constructor(clock: Clock, lastEntryMs: number, farMs = Number.POSITIVE_INFINITY) {
     this.#clock = clock;
@@ -35,7 +35,7 @@ export class LogTime {
     this.#lastSuspendedMs = this.#suspendedMs();
   }
 
-  /** Milliseconds by which the log's time is ahead of the wall clock; negative: behind it. */
+  /** Milliseconds by which the clock for log timestamps is ahead of the wall clock; negative if it is behind. */
   get offsetMs(): number {
     return (
       this.#lastMs +
@@ -48,7 +48,7 @@ export class LogTime {
     return this.#clock.suspendedMs?.() ?? 0;
   }
 
-  /** Milliseconds since the last entry, including the time for which the machine was suspended. */
+  /** Milliseconds since the last log entry, including the time for which the machine was suspended. */
   #elapsedMs(monotonicMs: number, suspendedMs: number): number {
     const runMs = Math.max(0, monotonicMs - this.#lastMonotonicMs);
     return runMs + Math.max(0, suspendedMs - this.#lastSuspendedMs);
@@ -56,7 +56,7 @@ export class LogTime {
 
   /** The timestamp for a new log entry, in whole milliseconds. */
   now(): number {
-    // Each clock is read only once: this function is called for every record and key.
+    // Each system clock is read only once: this function is called for every record and key.
     const monotonicMs = this.#clock.monotonicMs();
     const suspendedMs = this.#suspendedMs();
     const elapsedMs = this.#elapsedMs(monotonicMs, suspendedMs);
@@ -79,26 +79,26 @@ export class LogTime {
     this.#lastSuspendedMs = suspendedMs;
   }
 
-  /** Continues from the timestamp of an entry that another node has stamped. */
+  /** Makes the log's clock continue from the timestamp of a log entry that another node has written. */
   follow(entryMs: number): void {
     if (entryMs > this.#lastMs) this.#set(entryMs);
   }
 
-  /** Steps forward to the wall clock if that is ahead. Called on a new leader whose clock a majority agrees with. */
+  /** Steps the log's clock forward to the wall clock if that is ahead. Called on a new leader whose clock a majority agrees with. */
   stepForward(): void {
     const wallMs = this.#clock.wallMs();
     if (wallMs > this.#lastMs) this.#set(wallMs);
   }
 }
 
-/** The log's time on one node. Only the leader moves it; the others follow the timestamps of entries. */
+/** The clock for log timestamps on one node. Only the leader advances it; followers adopt the timestamps of the entries they receive. */
 export class LogClock {
   readonly #consensus: Consensus;
   readonly #time: LogTime;
   readonly #peers: PeerClocks;
-  /** Until when a new leader may move the log's time forward to its own clock. */
+  /** The deadline until which a new leader may step the clock for log timestamps forward to its own wall clock. */
   #stepUntilMs = Number.NEGATIVE_INFINITY;
-  /** When the last warning was logged that the log's time is far from the clock; undefined while it is close. */
+  /** When the node last warned that the log's timestamps are far from the wall clock; undefined while they are close. */
   #warnedMs: number | undefined;
 
   /** @param lastEntryMs Timestamp of the last entry of the log. */
@@ -112,12 +112,12 @@ export class LogClock {
   /** The timestamp for a new log entry. */
   readonly now = (): number => this.#time.now();
 
-  /** Continues from the timestamp of an entry that another node has stamped. */
+  /** Makes the log's clock continue from the timestamp of a log entry that another node has written. */
   follow(entryMs: number): void {
     this.#time.follow(entryMs);
   }
 
-  /** A message from a peer has arrived. Its wall clock was at `wallMs`. */
+  /** Records that a message from a peer has arrived, and that the peer's wall clock showed `wallMs`. */
   notePeerTime(nodeId: string, wallMs: number): void {
     this.#peers.notePeerTime(nodeId, wallMs);
   }
@@ -127,19 +127,19 @@ export class LogClock {
     return this.#peers.silentMs(nodeId);
   }
 
-  /** How far the log's time is ahead of this node's clock, in milliseconds; 0 on nodes that are not the leader. */
+  /** Milliseconds by which the clock for log timestamps is ahead of this node's wall clock; 0 on nodes that are not the leader. */
   get offsetMs(): number {
     return this.#consensus.raft.role === "leader" ? this.#time.offsetMs : 0;
   }
 
-  /** This node has become the leader: for a while it may move the log's time forward to its own clock. */
+  /** Called when this node has become the leader: for a while it may step the clock for log timestamps forward to its own wall clock. */
   lead(): void {
     const { clock, tuning } = this.#consensus;
     this.#stepUntilMs = clock.monotonicMs() + tuning.clocksWaitMs;
     this.#stepForward();
   }
 
-  /** Moves the log's time forward to this new leader's clock, once, if a majority of the voters' clocks agrees with it. */
+  /** Steps the clock for log timestamps forward to this new leader's wall clock, once, if a majority of the voters' clocks agrees. */
   #stepForward(): void {
     const { clock, raft } = this.#consensus;
     const isOver = raft.role !== "leader" || clock.monotonicMs() > this.#stepUntilMs;
@@ -153,7 +153,7 @@ export class LogClock {
     return this.#peers.agree(membership.voters, self.nodeId);
   }
 
-  /** Decides whether the log's time follows this leader's clock, and warns while the two are far apart. */
+  /** Decides whether the clock for log timestamps may trust this leader's wall clock, and warns while the two are far apart. */
   tick(now: number): void {
     this.#stepForward();
     const { logger, raft, tuning } = this.#consensus;
@@ -176,7 +176,7 @@ export class LogClock {
   }
 }
 
-/** Explains why the log's time is far from the wall clock, and what corrects it. */
+/** Returns the text that explains why the log's timestamps are far from the wall clock, and what corrects that. */
 function clockAdvice(offsetMs: number, isTrusted: boolean): string {
   const where = offsetMs < 0 ? "behind" : "ahead of";
   const what = `Timestamps of new records are ${where} this node's clock`;

@@ -18,7 +18,7 @@ import { isHeard, type Transfers } from "./transfers.ts";
 import type { EntryCallbacks } from "./waiters.ts";
 import type { Writes } from "./writes.ts";
 
-/** Maximum number of members, learners included: each node saves the membership in a file of limited size. */
+/** Maximum number of cluster members, learners included: each node saves the membership in a file of limited size. */
 const MEMBERS_MAX = 12;
 const NODE_ID_RULE = /^[A-Za-z0-9._-]{1,120}$/;
 const ADDRESS_RULE = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]{1,255}):\d{1,5}$/;
@@ -28,13 +28,13 @@ interface Changed {
   readonly index: number;
 }
 
-/** A change that a client has requested and that is not answered yet. */
+/** A membership change that a client has requested and that is not answered yet. */
 interface Asked {
   readonly evaluate: (membership: Membership) => Result<Membership, Refusal>;
   readonly resolve: (answer: Result<Changed, Refusal>) => void;
 }
 
-/** Membership changes of one replica, while it is the leader. */
+/** Carries out cluster membership changes while this node is the leader. */
 export class Members {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
@@ -59,7 +59,7 @@ export class Members {
     this.#callbacks = replica.callbacks;
   }
 
-  /** A peer has connected: checks whether it has lost its data and so has a new incarnation. */
+  /** Called when a peer has connected: checks whether it has lost its data, and so has a new incarnation (data directory id). */
   met(hello: PeerHello): void {
     const { raft, membership } = this.#consensus;
     if (raft.role !== "leader") return;
@@ -70,7 +70,7 @@ export class Members {
     this.tick();
   }
 
-  /** Makes the changes that the leader decides by itself: at most one at a time. */
+  /** Makes the membership changes that the leader decides by itself, at most one at a time. */
   tick(): void {
     this.#transfers.answer();
     this.#beginAsked();
@@ -126,7 +126,7 @@ export class Members {
     return true;
   }
 
-  /** Why a member cannot vote yet, as the leader sees it; undefined when it has caught up. */
+  /** Why a learner cannot be promoted to a voter yet, as the leader sees it; undefined when it has caught up. */
   missing(nodeId: string): string | undefined {
     const { raft } = this.#consensus;
     const progress = raft.progress.get(nodeId);
@@ -143,7 +143,7 @@ export class Members {
     return this.#writes.proposeMembership({ ...membership, epoch: membership.epoch + 1 });
   }
 
-  /** Makes a requested change: evaluates it as soon as no other change is in progress, and answers once it is applied. */
+  /** Makes a membership change that a client requested: evaluates it once no other change is in progress, and answers once it is applied. */
   #change(evaluate: Asked["evaluate"]): Promise<Result<Changed, Refusal>> {
     const gate = this.#gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
@@ -182,10 +182,7 @@ export class Members {
     }
   }
 
-  /**
-   * Adds a node as a learner. An existing member keeps its role, and its address is not changed: a mistyped node id would cut
-   * off a voter.
-   */
+  /** Adds a node to the cluster as a learner. An existing member keeps its role and its address: a mistyped node id would otherwise cut off a voter. */
   add(request: {
     readonly nodeId: string;
     readonly address: string;
@@ -238,7 +235,7 @@ export class Members {
     return added;
   }
 
-  /** Makes a learner a voter, once it has caught up with the log. Before that, it would raise the quorum without adding to it. */
+  /** Promotes a learner to a voter, once it has caught up with the log. Earlier, it would enlarge the quorum without helping to reach it. */
   promote(nodeId: string): Promise<Result<Changed, Refusal>> {
     return this.#change((membership) => {
       if (!membership.members.some((member) => member.nodeId === nodeId)) return unknown(nodeId);

@@ -7,13 +7,13 @@ import type { ProduceSink, WriteConcern } from "../model/produce.ts";
 import type { Clock, PeerAddress, RequestTurn, Transport } from "./ports.ts";
 import type { Tuning } from "./tuning.ts";
 
-/** Whether a node founded its cluster or joined it, in this run of the process. */
+/** Whether a node bootstrapped (founded) its cluster or joined it, in this run of the process. */
 export type Joining = "founded" | "joined";
 
 /** Cluster settings of a replica. */
 export interface ClusterOptions {
   readonly writeConcern: WriteConcern;
-  /** Milliseconds between two ticks. */
+  /** Milliseconds between two ticks of the replica's timer, which drives Raft's timeouts and background work. */
   readonly tickMs: number;
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
@@ -21,7 +21,7 @@ export interface ClusterOptions {
   readonly httpUrl: string;
   /** Configured addresses of peers. They override the addresses in the membership. */
   readonly addresses: readonly PeerAddress[];
-  /** A follower that lacks more bytes of the log than this gets files instead of entries. */
+  /** A follower that lags by more bytes of the log than this gets a snapshot instead of entries. */
   readonly catchUpBytes: number;
 }
 
@@ -40,7 +40,7 @@ export interface ReplicaOptions {
   readonly trace?: LoopTrace;
   readonly limits: LogLimits;
   readonly cluster: ClusterOptions;
-  /** Bytes of memory that keys may take before the node stops; no limit when absent. */
+  /** Bytes of memory that the key-value store may take before the node stops; no limit when absent. */
   readonly keyMemoryBytesMax?: number;
   /**
    * Bytes that one request may put into the log; the size of a segment when absent. The key and headers of a batch are stored
@@ -51,11 +51,11 @@ export interface ReplicaOptions {
   readonly featureLevelMax?: number;
   /** Version of the program, which other nodes show in their list of members. */
   readonly version?: string;
-  /** Thresholds that override those of production. Thresholds of the log are in `limits`. */
+  /** Overrides for the replica's production thresholds. Thresholds of the log are in `limits`. */
   readonly tuning?: Tuning;
   /** Cluster settings that this node proposes when it becomes the leader. */
   readonly settings: { readonly idempotencyTtlMs: number; readonly idempotencyKeysMax: number };
-  /** Returns a number in [0, 1), for election timeouts. */
+  /** Returns a random number in [0, 1), for election timeouts. */
   readonly random: () => number;
   readonly randomId: () => string;
   readonly randomSalt: () => number;

@@ -5,7 +5,7 @@ import type { Topic, TopicsState } from "../topics/mod.ts";
 
 const PARTITIONS = partitionKey(1, 0);
 
-/** Offsets of all partitions. */
+/** Looks up the applied start and end offsets of any partition. */
 export class PartitionOffsets {
   readonly #state: TopicsState;
 
@@ -17,13 +17,13 @@ export class PartitionOffsets {
     return this.#state.byId(Math.floor(key / PARTITIONS));
   }
 
-  /** First live offset; `Infinity` when the topic is deleted. Applied entries are durable on this node. */
+  /** A partition's start offset; `Infinity` when its topic is deleted. The entries that set it are applied, so durable on this node. */
   readonly floorOf = (key: number): number =>
     this.#topicOf(key)?.startOffset[key % PARTITIONS] ?? Number.POSITIVE_INFINITY;
 
-  /** The offset after the last record; -1 when the partition does not exist. */
+  /** The offset after a partition's last record; -1 when the partition does not exist. */
   readonly endOf = (key: number): number => this.#topicOf(key)?.nextOffset[key % PARTITIONS] ?? -1;
 
-  /** Whether the creation of the topic is applied. The topic may be deleted by now. */
+  /** Whether this node has applied the creation of a partition's topic. The topic may be deleted by now. */
   readonly knows = (key: number): boolean => Math.floor(key / PARTITIONS) <= this.#state.topicIdMax;
 }

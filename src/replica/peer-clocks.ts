@@ -1,5 +1,5 @@
-// Wall clocks of the other nodes, as they reported them. A leader moves the log's time to its own clock, in one step or fast,
-// only if a majority agrees with that clock.
+// The wall clocks of the other nodes, as they reported them. A leader steps or quickly steers the clock for log timestamps
+// to its own wall clock only if a majority agrees with that clock.
 
 import type { Clock } from "./ports.ts";
 
@@ -15,7 +15,7 @@ export class PeerClocks {
     this.#agreeMs = agreeMs;
   }
 
-  /** A message from a peer has arrived. Its wall clock was at `wallMs`. */
+  /** Records that a message from a peer has arrived, and that the peer's wall clock showed `wallMs`. */
   notePeerTime(nodeId: string, wallMs: number): void {
     this.#said.set(nodeId, { wallMs, atMs: this.#clock.monotonicMs() });
   }
@@ -33,7 +33,7 @@ export class PeerClocks {
     const near = voters.filter((nodeId) => {
       if (nodeId === ownId) return true;
       const said = this.#said.get(nodeId);
-      // Compares by elapsed time: this node's wall clock may have jumped since the peer's message.
+      // Extrapolate the peer's clock with monotonic time: this node's wall clock may have jumped since the peer's message.
       return (
         said !== undefined &&
         Math.abs(said.wallMs + monotonicMs - said.atMs - wallMs) < this.#agreeMs

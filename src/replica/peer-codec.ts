@@ -13,13 +13,13 @@ const HEAD_BYTES = 16;
 const PIECE_HEAD_BYTES = 24;
 const RECORDS_HEAD_BYTES = 16;
 
-/** Control messages: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
+/** Control messages between nodes: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
 export type ControlMessage =
   /** A node without a cluster reports its configured node list to its peers. */
   | { readonly kind: "empty"; readonly nodes: string; readonly isBootstrap: boolean }
   /** A member tells the cluster's id and membership to a node that does not know them. */
   | { readonly kind: "form"; readonly clusterId: string; readonly membership: Membership }
-  /** Messages of a file transfer (`file-transfer.ts`). */
+  /** The control messages of a snapshot transfer (`file-transfer.ts`). */
   | { readonly kind: "wantFiles"; readonly index: number }
   | { readonly kind: "files"; readonly offer: OfferedFiles }
   | {
@@ -28,26 +28,26 @@ export type ControlMessage =
       readonly file: number;
       readonly position: number;
     }
-  /** Messages of a repair (`repairs.ts`). */
+  /** The control messages for repairing a damaged segment from a peer (`repairs.ts`). */
   | { readonly kind: "wantEntries"; readonly index: number; readonly lastIndex: number }
   | { readonly kind: "lacksEntries"; readonly index: number }
   | {
       readonly kind: "wantRecords";
-      /** Id of the repair, which the reply repeats. */
+      /** Id of the repair that requests the records. The peer's reply repeats this id. */
       readonly index: number;
       readonly key: number;
       readonly offset: number;
       readonly endOffset: number;
     }
   | { readonly kind: "filesEnded"; readonly index: number; readonly isInstalled: boolean }
-  /** The sender's disk is full: it should not become the leader for a while. */
+  /** Control message: the sender's disk is full, so it should not become the leader for a while. */
   | { readonly kind: "full" }
-  /** The sender's log is committed and durable up to `index`. */
+  /** Control message: the sender's log is committed and durable up to `index`. */
   | { readonly kind: "position"; readonly index: number }
-  /** This incarnation of the receiver had acknowledged entries up to `index`, and no longer has them. */
+  /** Control message: the receiver, under this incarnation id, had acknowledged log entries up to `index`, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
 
-/** A decoded message. */
+/** A decoded message from a peer, with the sender's wall clock time. */
 export type PeerMessage = { readonly wallMs: number } & (
   | {
       readonly kind: "raft";
@@ -82,7 +82,7 @@ function head(kind: number, wallMs: number, bodyBytes: number): Uint8Array {
   return bytes;
 }
 
-/** Encodes a Raft message. The entries of an append follow it in the form that they have on disk. */
+/** Encodes a Raft message for a peer. The log entries of an AppendEntries follow it in the form that they have on disk. */
 export function encodeRaft(message: RaftMessage, wallMs: number): Uint8Array {
   const body = encodeMessage(message);
   const bytes = head(KIND.raft, wallMs, body.length);
@@ -90,7 +90,7 @@ export function encodeRaft(message: RaftMessage, wallMs: number): Uint8Array {
   return bytes;
 }
 
-/** Encodes a control message. */
+/** Encodes a control message (one that is not part of Raft) for a peer. */
 export function encodeControl(message: ControlMessage, wallMs: number): Uint8Array {
   const body = encodeText(JSON.stringify(message));
   const bytes = head(KIND.control, wallMs, body.length);
@@ -128,7 +128,7 @@ export function encodeRecordsHead(repair: number, floor: number, wallMs: number)
   return bytes;
 }
 
-/** Decodes a message; undefined when it is malformed. Never throws. */
+/** Decodes a message from a peer; undefined when it is malformed. Never throws. */
 export function decodePeer(bytes: Uint8Array): PeerMessage | undefined {
   if (bytes.length < HEAD_BYTES) return undefined;
   const view = viewOf(bytes);
@@ -172,7 +172,7 @@ export function decodePeer(bytes: Uint8Array): PeerMessage | undefined {
   }
 }
 
-/** All fields that control messages can have, before validation. */
+/** All fields that a peer's control message can have, before validation. */
 type Said = {
   readonly [Key in
     | "kind"
@@ -252,7 +252,7 @@ function readControl(said: Said): ControlMessage | undefined {
 const isCount = (value: unknown): value is number =>
   Number.isSafeInteger(value) && Number(value) >= 0;
 
-/** Whether the fields that the receiver relies on are valid. The content of the files is verified later. */
+/** Whether a peer's list of snapshot files is valid in the fields that the receiver relies on. The files' contents are verified later. */
 function isOffer(value: unknown): value is OfferedFiles {
   const offer = value as Partial<OfferedFiles> | undefined;
   if (!isCount(offer?.index) || !isCount(offer.term) || !Array.isArray(offer.segments))

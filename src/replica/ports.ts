@@ -1,4 +1,4 @@
-// What the replica needs from outside, besides a disk.
+// The interfaces that the replica needs besides a disk: clocks, scheduling, and the transport to its peers.
 
 /** The clocks that the replica reads. */
 export interface Clock {
@@ -13,7 +13,7 @@ export interface Clock {
 /** Runs `turn`, one iteration of a node's loop, after the current pass of the event loop. In production: `setImmediate`. */
 export type RequestTurn = (turn: () => void) => void;
 
-/** What a node says about itself when a connection is made. The transport verifies it before it accepts anything else. */
+/** What a node says about itself in the handshake of a peer connection. The transport verifies it before it accepts anything else. */
 export interface PeerHello {
   readonly nodeId: string;
   /** Id of the node's cluster, 32 hexadecimal digits; empty if the node does not belong to a cluster yet. */
@@ -27,8 +27,8 @@ export interface PeerHello {
   /** The node's last durable log index when it connected; undefined for version 0.1.0, which does not send it. */
   readonly lastIndex?: number | undefined;
   /**
-   * Whether this connection replaces one that is still open, to use a new certificate. `lastIndex` may then be out of date: the
-   * old connection carries acknowledgements during the handshake.
+   * Whether this peer connection replaces one that is still open, to use a new certificate. `lastIndex` may then be out of
+   * date: the old connection carries acknowledgements during the handshake.
    */
   readonly isRenewal?: boolean | undefined;
   /** Version of the node's program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
@@ -41,10 +41,10 @@ export type Delivery =
   | { readonly kind: "connected"; readonly from: PeerHello }
   /** The last connection to the peer has ended. */
   | { readonly kind: "disconnected"; readonly from: PeerHello }
-  /** One complete message. The receiver may keep the bytes. */
+  /** One complete message from a peer. The receiver may keep the bytes. */
   | { readonly kind: "message"; readonly from: PeerHello; readonly bytes: Uint8Array };
 
-/** Where a peer listens. */
+/** A peer's node id, and the host and port on which it listens for other nodes. */
 export interface PeerAddress {
   readonly nodeId: string;
   readonly host: string;
@@ -54,11 +54,11 @@ export interface PeerAddress {
 /** State of the connection to one peer. */
 export interface PeerLink {
   readonly isConnected: boolean;
-  /** The peer refused the last connection, because it does not know this node as a member. */
+  /** Whether the peer refused the last connection, because it does not know this node as a member. */
   readonly isDenied: boolean;
-  /** The peer's last handshake; undefined before the first connection. */
+  /** What the peer said about itself in its last handshake; undefined before the first connection. */
   readonly hello: PeerHello | undefined;
-  /** Bytes that `send` has accepted and the kernel has not. */
+  /** Bytes that are queued for the peer and not written to the socket yet. */
   readonly unsentBytes: number;
   /** Bytes sent to the peer since this node started. */
   readonly bytesSent: number;
@@ -73,25 +73,24 @@ export interface PeerLink {
 export interface Transport {
   /** True if this transport never connects to any node. The replica then neither polls it nor replicates. */
   readonly hasNoPeers?: true;
-  /** Called, never from inside a method of this transport, when `poll` would return something. */
+  /** Called when `poll` has messages or events from peers to return. Never called from inside a method of this transport. */
   onWake: () => void;
   /**
-   * Sets what this node says about itself from the next connection on. Connections that said something else are closed and made
-   * again.
-   * @param lastIndex Last index of this node's durable log: read at each connection.
+   * Sets the identity that this node announces in peer handshakes. Open connections that announced another identity are closed and opened again.
+   * @param lastIndex Returns the last index of this node's durable log; called for each connection.
    */
   introduce(hello: PeerHello, lastIndex?: () => number): void;
   /** Sets the peers to connect to, and closes connections to all others. */
   setPeers(peers: readonly PeerAddress[]): void;
   link(nodeId: string): PeerLink;
   /**
-   * Sends one message, given in parts that are joined. `urgent` messages overtake `bulk` ones between pieces. False: the
-   * message was not accepted, because there is no connection or too much is unsent (1 MiB and one message of `bulk`; 1 MiB of
-   * `urgent`). The caller may change the parts as soon as this returns.
+   * Sends a peer one message, given in parts that are concatenated. `urgent` messages overtake `bulk` ones between frames.
+   * Returns false if the message was not accepted, because there is no connection or too much is unsent (1 MiB and one
+   * message of `bulk`; 1 MiB of `urgent`). The caller may change the parts as soon as this returns.
    */
   send(to: string, priority: "urgent" | "bulk", parts: readonly Uint8Array[]): boolean;
-  /** Returns what arrived since the last call, in order per peer. */
+  /** Returns the messages and connection events that arrived since the last call, in order per peer. */
   poll(): Delivery[];
-  /** Closes every connection and stops listening. */
+  /** Closes every peer connection and stops listening for peers. */
   close(): Promise<void>;
 }

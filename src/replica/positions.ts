@@ -7,14 +7,14 @@ import type { PeerHello } from "./ports.ts";
 
 interface Position {
   readonly incarnation: string;
-  /** The highest index known to be committed and durable on the member. It never decreases. */
+  /** The highest log index known to be committed and durable on the member. It never decreases. */
   readonly index: number;
 }
 
 /** The durable log index of each other member, as this node remembers it. */
 export class PeerPositions {
   readonly #positions = new Map<string, Position>();
-  /** Incarnations that came back with an old copy of their data, with the index that each had reached. */
+  /** The members (by incarnation id) that came back with an old copy of their data, with the log index that each had once reached. */
   readonly #wentBack = new Map<string, number>();
 
   /** @param saved The durable log index of each member, as `save` returned it for the same membership. */
@@ -38,9 +38,7 @@ export class PeerPositions {
     this.#positions.set(nodeId, { incarnation, index });
   }
 
-  /**
-   * A member has connected. If its log now ends before the index that it had reached, returns that index; otherwise undefined.
-   */
+  /** Called when a member has connected. If its log now ends before the index that it had once reached, returns that index; otherwise undefined. */
   met({ nodeId, incarnation, lastIndex, isRenewal }: PeerHello): number | undefined {
     // A member that renews an open connection has not restarted: its log was checked when that connection began.
     if (isRenewal === true) return undefined;
@@ -51,7 +49,7 @@ export class PeerPositions {
     return known.index;
   }
 
-  /** The index that a member had reached before it came back with an old copy; undefined when it did not. */
+  /** The log index that a member had reached before it came back with an old copy of its data; undefined if its data is not an old copy. */
   lostBy({ incarnation }: PeerHello): number | undefined {
     return this.#wentBack.get(incarnation);
   }

@@ -15,9 +15,9 @@ interface PendingRead {
 
 const NO_QUORUM = refuse("no_quorum", "No leader has confirmed the read in time");
 
-/** Reads that wait until the leader confirms them. */
+/** Linearizable reads that wait until the leader has confirmed them and their log index is applied. */
 export class Reads {
-  /** `wake` has nothing to answer until this log index is applied; `Infinity` while no read is confirmed. */
+  /** No waiting linearizable read can be answered before this log index is applied; `Infinity` while no read is confirmed. */
   dueIndex = Number.POSITIVE_INFINITY;
   readonly #pending = new Map<number, PendingRead>();
   readonly #consensus: Consensus;
@@ -29,18 +29,18 @@ export class Reads {
     this.#nextContext = firstContext;
   }
 
-  /** Asks Raft for the index of a read. The answer comes through `confirmed` or `failed`. */
+  /** Asks Raft which log index a linearizable read must wait for. The answer comes through `confirmed` or `failed`. */
   #ask(context: number): void {
     this.#consensus.drive({ kind: "read", context });
     this.#consensus.wantTurn();
   }
 
-  /** Number of waiting reads. */
+  /** Number of linearizable reads that are waiting. */
   get size(): number {
     return this.#pending.size;
   }
 
-  /** Answers once a read here is linearizable with respect to this call, or with the reason why it cannot be. */
+  /** Read barrier: calls `answer` once a read on this node is linearizable with respect to this call, or with the reason why it cannot be. */
   barrier(timeoutMs: number, answer: (outcome: Result<undefined, Refusal>) => void): void {
     if (this.#pending.size >= this.#consensus.tuning.readsMax) {
       answer(fail(refuse("overloaded", "Too many reads are waiting")));
@@ -53,7 +53,7 @@ export class Reads {
     this.#ask(context);
   }
 
-  /** Called when the leader has confirmed a read, which now waits until `index` is applied. */
+  /** Called when the leader has confirmed a linearizable read, which now waits until `index` is applied. */
   confirmed(context: number, index: number): void {
     const read = this.#pending.get(context);
     if (read === undefined) return;
@@ -61,13 +61,13 @@ export class Reads {
     this.dueIndex = Math.min(this.dueIndex, read.index);
   }
 
-  /** A read was not confirmed: the next tick asks again. */
+  /** Called when Raft could not confirm a linearizable read. The next tick asks again. */
   failed(context: number): void {
     const read = this.#pending.get(context);
     if (read !== undefined && read.index === undefined) read.askedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Answers the reads that waited for entries up to `appliedIndex`. */
+  /** Answers the linearizable reads that waited for log entries up to `appliedIndex`. */
   wake(appliedIndex: number): void {
     this.dueIndex = Number.POSITIVE_INFINITY;
     for (const [context, read] of this.#pending) {
@@ -80,7 +80,7 @@ export class Reads {
     }
   }
 
-  /** Answers reads that have timed out, and asks again for those without an answer. */
+  /** Fails the linearizable reads that have timed out, and repeats the ReadIndex request of those without an answer. */
   tick(): void {
     if (this.#pending.size === 0) return;
     const now = this.#consensus.clock.monotonicMs();
@@ -98,7 +98,7 @@ export class Reads {
     }
   }
 
-  /** Refuses all waiting reads: this replica stops. */
+  /** Refuses all waiting linearizable reads, because this replica stops. */
   close(why: Refusal): void {
     const reads = [...this.#pending.values()];
     this.#pending.clear();

@@ -15,7 +15,7 @@ import { COMMAND } from "../model/command-codec.ts";
 import { TopicsState, type TopicsTuning } from "../topics/mod.ts";
 import { Applier } from "./apply.ts";
 
-/** The state from which a node continues. */
+/** The state that a node has recovered from its disk at startup. */
 export interface RecoveredState {
   readonly state: TopicsState;
   readonly kv: KvState;
@@ -25,7 +25,7 @@ export interface RecoveredState {
   readonly hardState: HardState;
 }
 
-/** Recovers the log and the state. Blocks. Throws `FatalError`, `FileError`. */
+/** Recovers a node's log and in-memory state from its data directory. Blocks. Throws `FatalError`, `FileError`. */
 export function recoverState(
   files: Files,
   tuning: { readonly topics?: Partial<TopicsTuning>; readonly kv?: Partial<KvTuning> },
@@ -63,9 +63,9 @@ export function recoverState(
 }
 
 /**
- * Returns the hard state with the newest membership. One that was replayed but not saved before the stop is saved now, and
- * takes effect then. The same holds for one that came with files in place of entries: it is newer than what this node knew
- * before.
+ * Returns the saved Raft state with the newest cluster membership. A membership that was replayed from the log, but not
+ * saved before the node stopped, is saved now and takes effect then. The same holds for a membership that came with a
+ * snapshot: it is newer than what this node knew before.
  */
 function newest(
   saved: HardState,

@@ -57,15 +57,15 @@ const ignore = (): void => undefined;
 
 /** Callbacks by which the replica notifies the broker. */
 export interface ReplicaEvents {
-  /** This node is no longer the leader, and pending state is dropped. */
+  /** Called when this node is no longer the leader, and has dropped its pending writes. */
   readonly lost: () => void;
   /** Called periodically, so that the broker can do its background work. */
   readonly tick: () => void;
-  /** An applied entry created, changed or deleted a topic; not for new records. */
+  /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */
   readonly topicChanged: (topicId: number) => void;
 }
 
-/** One node: log, state and consensus, driven by `turn` and `tick`. */
+/** The engine of one node: its log, its state and Raft, driven by `turn` and `tick`. */
 export class Replica {
   readonly state: TopicsState;
   readonly kv: KvState;
@@ -89,13 +89,13 @@ export class Replica {
   readonly turns: TurnWatch;
   readonly callbacks = new EntryCallbacks();
   readonly readers = new WaitingReaders();
-  /** Number of entries that were replayed at start-up, for logs and metrics. */
+  /** Number of log entries that were replayed at start-up, for log messages and metrics. */
   readonly replayedEntries: number;
   /** Number of elections that this node has won. */
   elections = 0;
   /** Callbacks to the broker, which installs them. */
   events: ReplicaEvents = { lost: ignore, tick: ignore, topicChanged: ignore };
-  /** Called when the files of this replica were replaced or got a new incarnation: the caller must open a new replica on them. */
+  /** Called when this replica's log files were replaced or got a new incarnation id: the caller must open a new replica on them. */
   onReplaced: () => void = ignore;
   readonly #options: ReplicaOptions;
   readonly #applier: Applier;
@@ -108,14 +108,14 @@ export class Replica {
   #appliedChain: ChainEnd;
   #isAskingReady = false;
   #isDetached = false;
-  /** Grows whenever a topic is created, changed or deleted, so also when a start offset rises. */
+  /** A counter that grows whenever a topic is created, changed or deleted, so also when a partition's start offset rises. */
   #floorsVersion = 0;
   #lastUpkeepMs = Number.NEGATIVE_INFINITY;
   #lastRoomMs = Number.NEGATIVE_INFINITY;
   #nextScrubMs = 0;
   #positionSavedMs = 0;
 
-  /** Recovers the log and the state, and blocks until that is done. Throws `FatalError`, `FileError`. */
+  /** Recovers the node's log and state from disk, and blocks until that is done. Throws `FatalError`, `FileError`. */
   constructor(options: ReplicaOptions) {
     const { clock, cluster, disk, limits, logger } = options;
     const { addresses, electionTicks, tickMs } = cluster;
@@ -183,7 +183,7 @@ export class Replica {
     this.#applier.onKeyChange = (namespace, index) => {
       this.#checkMemory();
       this.readers.grant(namespaceWaitKey(namespace.id), index + 1);
-      // A reader that waits for a namespace which does not exist yet does not know its id.
+      // The namespace may be new. Readers that wait for a namespace which does not exist yet do not know its id, so wake all of them.
       if (namespace.changedIndex === 0) this.readers.grant(namespaceWaitKey(undefined), index + 1);
     };
     this.#applier.onConfigured = (membership, index) => consensus.saveMembership(membership, index);
@@ -241,7 +241,7 @@ export class Replica {
     return this.#applier.appliedIndex;
   }
 
-  /** The last entry that was applied. */
+  /** The last log entry that this node has applied. */
   get appliedChain(): ChainEnd {
     return this.#appliedChain;
   }
@@ -257,8 +257,8 @@ export class Replica {
   }
 
   /**
-   * Calls `run` in a later turn, once everything that this node has accepted so far is applied and a majority has confirmed
-   * that it is still the leader. Calls `lost` when that cannot be confirmed.
+   * Calls `run` asynchronously, once everything that this node has accepted so far is applied and a majority has confirmed
+   * that the node is still the leader. Calls `lost` when that cannot be confirmed.
    */
   confirm(run: () => void, lost: (refusal: Refusal) => void): void {
     const refuseIt = (): void => lost(this.gate.refusalOfOthers);
@@ -318,7 +318,7 @@ export class Replica {
 
   readonly #matchOf = (nodeId: string): number => this.raft.progress.get(nodeId)?.matchIndex ?? 0;
 
-  /** Ends this replica once nothing is in flight on the disk, so that another one can open the files. False: not yet. */
+  /** Closes this replica once no disk operation is in flight, so that a new replica can open the files. Returns false if it must still wait. */
   #isOver(): boolean {
     this.gate.isReady = false;
     this.#complete();
@@ -344,7 +344,7 @@ export class Replica {
     this.onReplaced();
   }
 
-  /** Replaces this log by a complete set of files from a peer. */
+  /** Replaces this node's log by a complete snapshot from a peer. */
   #makeWay(incoming: IncomingFiles): void {
     if (!this.#isOver()) return;
     this.log.replaceBy(incoming);
@@ -354,7 +354,7 @@ export class Replica {
     this.onReplaced();
   }
 
-  /** Handles completions of the disk. */
+  /** Handles the disk operations that have completed. */
   #complete(): void {
     for (const completion of this.disk.poll()) {
       const event = this.log.completed(completion);
@@ -373,7 +373,7 @@ export class Replica {
     const { term, vote, configurationIndex: index, membership } = state;
     consensus.drive({ kind: "stateSaved", term, vote });
     if (index <= this.raft.configurationIndex) return;
-    // A membership takes effect once it is saved, and not before: a restart would not know of it.
+    // A new cluster membership takes effect only once it is saved: a restart would not know of an unsaved one.
     consensus.drive({ kind: "configured", configuration: membership, index });
     this.#incarnations.configured(membership);
     this.#reportApplied();
@@ -397,7 +397,7 @@ export class Replica {
   }
 
   #applyCommitted(): void {
-    // Only entries that are committed, and durable on this node, are applied.
+    // Only log entries that are committed, and durable on this node, are applied.
     const applied = this.writes.unapplied.apply(this.consensus.durableCommit, this.#applier);
     if (applied === undefined) return;
     this.#appliedChain = applied;
@@ -409,8 +409,8 @@ export class Replica {
   }
 
   /**
-   * Tells Raft how far this node has applied. A membership counts as applied only once it is saved, and so do the entries after
-   * it.
+   * Tells Raft how far this node has applied the log. A membership entry, and all entries after it, count as applied only
+   * once the membership is saved.
    */
   #reportApplied(): void {
     const { configurationIndex, isSavingMembership } = this.consensus;
@@ -420,7 +420,7 @@ export class Replica {
     if (index > this.raft.appliedIndex) this.consensus.drive({ kind: "applied", index });
   }
 
-  /** Drives elections, background work and the empty write that an idle log gets. Must be called every `tickMs`. */
+  /** Drives elections, background work, and the empty write with which an idle log records its durable index. Must be called every `tickMs`. */
   tick(): void {
     if (this.#isDetached) return;
     this.turns.begin("elections");
@@ -475,7 +475,7 @@ export class Replica {
       now + Math.max(this.consensus.tuning.scrubIntervalMsMin, passMs / this.log.counts.segments);
   }
 
-  /** Asks the leader how far it has committed. This node is ready once it has applied that much. */
+  /** Asks the leader for its commit index. This node is ready for reads once it has applied the log up to that index. */
   #askReady(): void {
     this.#isAskingReady = true;
     this.reads.barrier(this.consensus.tuning.readyTimeoutMs, (answer) => {
@@ -490,7 +490,7 @@ export class Replica {
     this.logger.info("ready", { applied_index: this.appliedIndex, term: this.raft.term });
   }
 
-  /** Opens the term with an empty entry, then updates the cluster settings. This node accepts writes once both are applied. */
+  /** Begins this leader's term with a no-op entry, then updates the cluster settings. The leader accepts writes once both are applied. */
   #lead(): void {
     this.elections += 1;
     const { state, raft } = this;
@@ -504,7 +504,7 @@ export class Replica {
     this.consensus.wantTurn();
   }
 
-  /** The first entries of this leader's term are applied: from now on, it accepts writes. */
+  /** Called when the first entries of this leader's term are applied: from now on, the leader accepts writes. */
   #establish(): void {
     this.state.dropPending();
     this.gate.isEstablished = true;
@@ -512,15 +512,15 @@ export class Replica {
     this.members.tick();
   }
 
-  /** This node is no longer the leader: drops pending state. The outcome of writes that are not committed is unknown here. */
+  /** Drops pending state because this node is no longer the leader. The node does not know the outcome of its uncommitted writes. */
   #lose(): void {
     this.logger.warn("lost_leadership", { term: this.raft.term });
     this.gate.isEstablished = false;
     this.batcher.dropOpen();
     const { proposedIndex } = this.consensus;
     const refusal = this.gate.refusalOfOthers;
-    // Requests that have no log index yet may be sent to another node. The others may be stored already, and must not be
-    // repeated.
+    // Requests without a log index were never stored, so clients may retry them on another node. Requests with an index
+    // may be stored already, and must not be repeated.
     const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
     this.state.dropPending();
     this.events.lost();
@@ -528,7 +528,7 @@ export class Replica {
     this.callbacks.refuse(refusalOf);
   }
 
-  /** Stops accepting requests. Further turns finish what is in flight; `isIdle` tells when that is done. */
+  /** Stops accepting requests. Further calls of `turn` finish the requests in flight; `isIdle` tells when that is done. */
   stop(): void {
     this.#incarnations.noteAcknowledged();
     this.gate.isStopping = true;

@@ -26,12 +26,12 @@ export class Transfers {
     this.#writes = writes;
   }
 
-  /** This node has become the leader. It stays the leader for a while, even if the one before it has a higher priority. */
+  /** Called when this node has become the leader. It stays the leader for a while, even if the previous leader has a higher priority. */
   lead(): void {
     this.#lastMs = this.#consensus.clock.monotonicMs();
   }
 
-  /** A member reported that its disk is full. */
+  /** Records that a cluster member has reported a full disk. */
   notePeerDiskFull(nodeId: string): void {
     this.#fullMs.set(nodeId, this.#consensus.clock.monotonicMs());
   }
@@ -50,7 +50,7 @@ export class Transfers {
     this.#consensus.sendControl(leaderId, { kind: "full" });
   }
 
-  /** Hands over leadership to a voter of higher priority that has every entry. */
+  /** Hands over leadership to a voter of higher priority that has every log entry. */
   offerByPriority(): void {
     const { logger, membership, raft, tuning } = this.#consensus;
     if (isAlone(membership, raft.nodeId) || raft.transferee !== undefined) return;
@@ -82,7 +82,7 @@ export class Transfers {
     return true;
   }
 
-  /** The other voter with the longest log, voters with free disk space first; undefined when none can be reached. */
+  /** Picks the next leader: the other voter with the longest log, preferring voters with free disk space. Undefined if none is reachable. */
   #furthest(): string | undefined {
     const { raft, membership } = this.#consensus;
     return [...raft.progress]
@@ -200,8 +200,8 @@ export class Transfers {
 }
 
 /**
- * Whether a member has sent messages lately. The leader clears `isActive` of all members at each check of its quorum, so a
- * healthy member may be inactive at this moment.
+ * Whether the leader has heard from a member lately. The leader clears `isActive` of all members at each quorum check, so
+ * a healthy member may be inactive at this moment.
  */
 export const isHeard = ({ isActive, state }: { isActive: boolean; state: string }): boolean =>
   isActive || state === "replicate";

@@ -13,27 +13,27 @@ export interface ReplicaTuning {
   readonly slowTurnLogMs: number;
   /** Maximum number of waiting readers that one iteration of the replica's loop wakes. */
   readonly wokenPerTurnMax: number;
-  /** Milliseconds between two rounds of background work. */
+  /** Milliseconds between two rounds of the replica's background work. */
   readonly upkeepIntervalMs: number;
-  /** Milliseconds without a write after which the log gets an empty frame, which states that the last write is durable. */
+  /** Milliseconds without a write after which the log gets a write without entries, which records that the last write is durable. */
   readonly idleFrameMs: number;
   /** Milliseconds between two checks of the free disk space. */
   readonly roomIntervalMs: number;
-  /** Milliseconds between the verifications of two segments, at least. */
+  /** Minimum milliseconds between the background verifications (scrubs) of two segments. */
   readonly scrubIntervalMsMin: number;
 
   // -- thresholds for batching and queueing writes
-  /** Bytes of records after which an entry closes. One request may be larger. */
+  /** Bytes of records after which a log entry is closed and the next one begins. A single request may be larger. */
   readonly entryDataBytesMax: number;
-  /** Milliseconds that a write waits for requests that are still arriving, at most. */
+  /** Maximum milliseconds for which a disk write is delayed to batch requests that are still arriving. */
   readonly gatherMsMax: number;
-  /** A write stops waiting for more requests after this many event-loop iterations without a new one. */
+  /** A disk write stops waiting for more requests to batch after this many event-loop iterations without a new request. */
   readonly emptyPassesMax: number;
-  /** Bytes of entries that are not applied. Above this, the leader refuses writes. */
+  /** Maximum bytes of log entries that are not applied yet. Above this, the leader refuses writes (backpressure). */
   readonly uncommittedBytesMax: number;
   /** Maximum number of committed writes that wait for acknowledgements from more than a majority of the voters. */
   readonly unconfirmedMax: number;
-  /** Initial capacity of a ring of waiting requests. A power of two. */
+  /** Initial capacity of a ring buffer of waiting produce requests. A power of two. */
   readonly waitersCapacityMin: number;
 
   // -- limits and timeouts of linearizable reads
@@ -42,11 +42,11 @@ export interface ReplicaTuning {
   readonly readAgainMs: number;
   /** Timeout for a quorum to confirm leadership before a request is refused. After it, the client gets a different error. */
   readonly confirmTimeoutMs: number;
-  /** Milliseconds after which a starting node asks again how far the leader has committed. */
+  /** Milliseconds after which a starting node asks the leader for its commit index again. */
   readonly readyTimeoutMs: number;
 
   // -- thresholds for clocks, leadership transfers and membership
-  /** Milliseconds in which a new leader may move the log's time forward to its clock, if a majority agrees with that clock. */
+  /** Milliseconds in which a new leader may step the clock for log timestamps forward to its wall clock, if a majority agrees with it. */
   readonly clocksWaitMs: number;
   /** The wall clocks of two nodes count as agreeing if they differ by fewer milliseconds than this. */
   readonly clocksAgreeMs: number;
@@ -59,24 +59,24 @@ export interface ReplicaTuning {
   readonly transferIntervalMs: number;
   /** Milliseconds between two saves of how far the log is durable. Recovery compares that with the files that it finds. */
   readonly positionSaveMs: number;
-  /** Milliseconds after which a node tells the others again how far its log is committed and durable, if that is unchanged. */
+  /** Milliseconds after which a node tells its peers again how far its log is committed and durable, if that is unchanged. */
   readonly positionTellMs: number;
   /** How many times a stopping node tries to hand over leadership. */
   readonly handOversMax: number;
-  /** Milliseconds for which a member counts as full, after it has reported that its disk is full. */
+  /** Milliseconds for which a member's disk is assumed to be full after the member has reported that. */
   readonly fullMs: number;
-  /** A learner that lacks at most this many entries has caught up. */
+  /** A learner that lacks at most this many log entries counts as caught up. */
   readonly caughtUpEntriesMax: number;
-  /** Milliseconds between two rounds in which a node without a cluster asks its peers, and between two log lines about it. */
+  /** Milliseconds between two attempts of a node without a cluster to ask its peers for one, and between two log messages about that. */
   readonly formingAskMs: number;
   readonly formingSayMs: number;
 
   // -- thresholds for sending entries and snapshots to followers
-  /** Size limit of the entries in one append message to a follower. */
+  /** Maximum bytes of log entries in one AppendEntries message to a follower. */
   readonly appendBytes: number;
-  /** Maximum number of append messages to one follower per iteration of the replica's loop. */
+  /** Maximum number of AppendEntries messages to one follower per iteration of the replica's loop. */
   readonly appendsPerTurnMax: number;
-  /** Maximum number of file pieces that a follower requests at a time during a re-sync. */
+  /** Maximum number of snapshot file pieces that a follower requests at a time during a re-sync. */
   readonly piecesUnderWayMax: number;
   /** Milliseconds after which a missing piece of a snapshot file is requested again. */
   readonly pieceAgainMs: number;
@@ -84,19 +84,19 @@ export interface ReplicaTuning {
   readonly offerAgainMs: number;
   /** A snapshot is sent only if it is at most this many times as large as the entries that the follower lacks. */
   readonly filesPerEntriesMax: number;
-  /** Milliseconds between two checks whether a lagging follower should get files instead of entries. */
+  /** Milliseconds between two checks whether a lagging follower should get a snapshot instead of log entries. */
   readonly filesLookMs: number;
-  /** Milliseconds without progress after which a transfer of files has failed. */
+  /** Milliseconds without progress after which a snapshot transfer has failed. */
   readonly filesGiveUpMs: number;
-  /** Milliseconds after a failed transfer in which entries are sent instead of files, as long as the log has them. */
+  /** Milliseconds after a failed snapshot transfer in which the follower gets log entries instead, as long as the log has them. */
   readonly filesAgainMs: number;
 
   // -- thresholds for repairing damaged files from peers
-  /** Bytes of entries or records in one answer to a node that repairs a segment. */
+  /** Bytes of log entries or records in one reply to a peer that repairs a segment. */
   readonly repairAnswerBytes: number;
   /** Milliseconds that a repair waits for a peer's reply before it asks another peer. */
   readonly repairAnswerMs: number;
-  /** Milliseconds between a failed repair and the next one. */
+  /** Milliseconds between a failed repair of a damaged file and the next attempt. */
   readonly repairAgainMs: number;
 }
 

@@ -1,5 +1,5 @@
-// Measures how long turns take, and which part of a turn took longest. A single thread serves all clients: during a turn, no
-// request is read, no reply is sent, and no heartbeat leaves.
+// Measures how long the turns (iterations) of the replica's loop take, and which phase of a turn took longest. A single
+// thread serves all clients: during a turn, no request is read, no reply is sent, and no heartbeat leaves.
 
 import { doublingBounds, Histogram } from "../lib/histogram.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -9,7 +9,7 @@ import type { ReplicaTuning } from "./tuning.ts";
 
 /** Measures the duration of turns: the iterations of a replica's loop. */
 export class TurnWatch {
-  /** Histogram of the duration of the loop's iterations, in microseconds. */
+  /** Histogram of the duration of the iterations of the replica's loop, in microseconds. */
   readonly micros = new Histogram(doublingBounds(64, 16));
   /** Milliseconds of the longest iteration of the replica's loop since `takeWorst`. */
   #worstMs = 0;
@@ -40,7 +40,7 @@ export class TurnWatch {
     return worstMs;
   }
 
-  /** Starts timing a turn, whose first phase is `part`. Inside another turn, only starts a new phase. */
+  /** Starts timing an iteration of the replica's loop, whose first phase is `part`. Inside another iteration, only starts a new phase. */
   begin(part: string): void {
     this.#depth += 1;
     if (this.#depth > 1) {
@@ -54,7 +54,7 @@ export class TurnWatch {
     this.#trace.part(part);
   }
 
-  /** Ends the current phase of the turn and starts the phase `part`. */
+  /** Ends the current phase of the timed loop iteration, and starts the phase `part`. */
   enter(part: string): void {
     const nowMs = this.#clock.monotonicMs();
     const tookMs = nowMs - this.#partMs;
@@ -67,7 +67,7 @@ export class TurnWatch {
     this.#trace.part(part);
   }
 
-  /** Ends the turn. If it took longer than its budget, logs it with its longest part, at most once a second. */
+  /** Ends the timing of a loop iteration. If it exceeded its time budget, logs it with its longest phase, at most once a second. */
   end(): void {
     this.#depth -= 1;
     if (this.#depth > 0) return;

@@ -7,7 +7,7 @@ import type { Refusal } from "../model/errors.ts";
 import type { Ack, ProduceSink, WriteConcern } from "../model/produce.ts";
 import type { ReplicaTuning } from "./tuning.ts";
 
-/** What waiting produce requests read from the consensus state of their node. */
+/** The parts of a node's Raft state that waiting produce requests read. */
 interface ConsensusView {
   readonly tuning: ReplicaTuning;
   readonly membership: Membership;
@@ -76,7 +76,7 @@ export class Concerns {
     return [this.#all, this.#some];
   }
 
-  /** Registers a write request that waits for the open log entry. */
+  /** Registers a produce request that waits for the log entry being built. */
   add(
     ack: Ack,
     waiter: number,
@@ -113,7 +113,10 @@ export class Concerns {
       if (unapplied.size > 0) unapplied.wake(appliedIndex, SYNCED.later, sink, unconfirmed);
   }
 
-  /** Followers have synced more entries. @param matchOf Index up to which a voter's log is durable. */
+  /**
+   * Called when followers have synced more entries: answers the writes that wait for more than a majority.
+   * @param matchOf Returns the index up to which a voter's log is durable.
+   */
   widened(membership: Membership, matchOf: (nodeId: string) => number, sink: ProduceSink): void {
     for (const wide of [this.#all, this.#some]) {
       if (wide.unconfirmed.size === 0) continue;
@@ -125,10 +128,7 @@ export class Concerns {
     }
   }
 
-  /**
-   * This node is no longer the leader. Writes that are not committed are answered with `refusalOf`, the others with their known
-   * outcome.
-   */
+  /** Called when this node is no longer the leader. Uncommitted writes are answered with `refusalOf`, committed ones with their known outcome. */
   lost(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
     this.#leader.refuse(refusalOf, sink);
     this.#majority.refuse(refusalOf, sink);
@@ -150,7 +150,7 @@ export class ProduceWaiters {
   #head = 0;
   #size = 0;
 
-  /** @param capacity Number of requests that fit at first, a power of two. The ring grows when needed. */
+  /** @param capacity Initial capacity of the ring buffer of waiting requests, a power of two. The ring grows when needed. */
   constructor(capacity: number) {
     this.#entryIndex = new Float64Array(capacity);
     this.#firstOffset = new Float64Array(capacity);
@@ -160,12 +160,12 @@ export class ProduceWaiters {
     this.#duplicate = new Int8Array(capacity);
   }
 
-  /** Number of waiting requests. */
+  /** Number of produce requests that wait for their log entry. */
   get size(): number {
     return this.#size;
   }
 
-  /** Adds a request. Entry indexes must not decrease. */
+  /** Adds a produce request that waits for a log entry. The entry indexes of successive requests must not decrease. */
   add(
     entryIndex: number,
     waiter: number,
@@ -185,14 +185,14 @@ export class ProduceWaiters {
     this.#size += 1;
   }
 
-  /** Index of the entry that the oldest request waits for; `Infinity` when none is waiting. */
+  /** Index of the log entry that the oldest produce request waits for; `Infinity` when none is waiting. */
   get nextIndex(): number {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#entryIndex[this.#head] as number);
   }
 
   /**
-   * Answers all requests that wait for an entry up to `index`: the entry is stored, and `synced` tells how widely it is synced.
-   * @param into Where these requests wait on, until more nodes have synced the entry.
+   * Answers all produce requests that wait for a log entry up to `index`: the entry is stored, and `synced` tells how widely it is synced.
+   * @param into The list in which these requests go on waiting, until more nodes have synced the entry.
    */
   wake(index: number, synced: number, sink: ProduceSink, into?: ProduceWaiters): void {
     const mask = this.#waiter.length - 1;
@@ -211,7 +211,7 @@ export class ProduceWaiters {
     }
   }
 
-  /** Refuses all requests, each with what `refusalOf` returns for its entry. */
+  /** Refuses all waiting produce requests, each with the error that `refusalOf` returns for its log entry. */
   refuse(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
     const mask = this.#waiter.length - 1;
     while (this.#size > 0) {
@@ -242,30 +242,30 @@ export class ProduceWaiters {
   }
 }
 
-/** A callback that waits for an entry. */
+/** A callback that waits until a log entry is applied. */
 interface EntryCallback {
   readonly index: number;
   readonly run: () => void;
   readonly lost: (refusal: Refusal) => void;
 }
 
-/** Callbacks that wait for an entry, for requests that are less frequent than produce requests. */
+/** Callbacks that wait until a log entry is applied, for requests that are less frequent than produce requests. */
 export class EntryCallbacks {
   readonly #waiting: EntryCallback[] = [];
 
-  /** Number of waiting callbacks. */
+  /** Number of callbacks that wait for a log entry to be applied. */
   get size(): number {
     return this.#waiting.length;
   }
 
-  /** Calls `run` once the entry at `index` is applied, or `lost` when this node is no longer the leader before that. */
+  /** Calls `run` once the log entry at `index` is applied, or `lost` when this node is no longer the leader before that. */
   add(index: number, run: () => void, lost: (refusal: Refusal) => void): void {
     let at = this.#waiting.length;
     while (at > 0 && (this.#waiting[at - 1]?.index ?? 0) > index) at -= 1;
     this.#waiting.splice(at, 0, { index, run, lost });
   }
 
-  /** Runs the callbacks that wait for entries up to `appliedIndex`. */
+  /** Runs the callbacks that wait for log entries up to `appliedIndex`. */
   wake(appliedIndex: number): void {
     let count = 0;
     while (count < this.#waiting.length && (this.#waiting[count]?.index ?? 0) <= appliedIndex)
@@ -274,21 +274,21 @@ export class EntryCallbacks {
     for (const { run } of this.#waiting.splice(0, count)) run();
   }
 
-  /** Calls `lost` of all waiting callbacks. */
+  /** Fails all callbacks that wait for a log entry, by calling their `lost` function. */
   refuse(refusalOf: (entryIndex: number) => Refusal): void {
     for (const { index, lost } of this.#waiting.splice(0)) lost(refusalOf(index));
   }
 }
 
-/** Readers that wait for a record of a partition. Other keys serve to wait for a new topic, or for changes of a namespace. */
+/** Readers that wait for a record of a partition, by partition key. Other wait keys stand for a new topic, or for changes of a namespace. */
 export class WaitingReaders {
   readonly #byPartition = new Map<number, Set<WaitingReader>>();
   #granted: WaitingReader[] = [];
 
-  /** Number of waiting readers. */
+  /** Number of readers that wait for new records or key changes. */
   size = 0;
 
-  /** Adds a reader that waits for the record at `offset`. Returns a function that cancels it. */
+  /** Adds a reader that waits for the record at `offset` of a partition. Returns a function that cancels the wait. */
   add(key: number, offset: number, wake: () => void): () => void {
     const reader: WaitingReader = { offset, wake, isOver: false };
     const waiting = this.#byPartition.get(key) ?? new Set();
@@ -303,7 +303,7 @@ export class WaitingReaders {
     };
   }
 
-  /** A partition now ends at `nextOffset`: the readers that wait for a record before that are to be woken. */
+  /** Called when a partition has grown to `nextOffset`: marks the readers that wait for an earlier offset to be woken. */
   grant(key: number, nextOffset: number): void {
     const waiting = this.#byPartition.get(key);
     if (waiting === undefined) return;
@@ -316,22 +316,20 @@ export class WaitingReaders {
     if (waiting.size === 0) this.#byPartition.delete(key);
   }
 
-  /** A partition now ends at `nextOffset`: its readers are to be woken, and those of the whole topic. */
+  /** Called when a partition has grown to `nextOffset`: marks its waiting readers, and those of the whole topic, to be woken. */
   grantRecords(topicId: number, partition: number, nextOffset: number): void {
     if (this.size === 0) return;
     this.grant(partitionKey(topicId, partition), nextOffset);
     this.grant(topicRecordsKey(topicId), 1);
   }
 
-  /** Wakes all readers: this replica stops. */
+  /** Wakes all waiting readers, because this replica stops. */
   wakeAll(): void {
     for (const key of [...this.#byPartition.keys()]) this.grant(key, Number.POSITIVE_INFINITY);
     while (this.wakeSome(1000));
   }
 
-  /**
-   * Wakes up to `max` of the readers that are to be woken, so that thousands of them do not block a turn. True: there are more.
-   */
+  /** Wakes up to `max` of the readers whose wait is over, so that thousands of them do not block the event loop. Returns true if more remain. */
   wakeSome(max: number): boolean {
     assert(max > 0, "The limit of readers to wake must be positive");
     if (this.#granted.length === 0) return false;
@@ -351,6 +349,6 @@ interface WaitingReader {
 /** Key under which readers wait for a record in any partition of a topic (see `WaitingReaders`). */
 export const topicRecordsKey = (topicId: number): number => -(2 ** 40) - topicId;
 
-/** Key under which readers wait for changes of a namespace (see `WaitingReaders`); undefined: of one that does not exist yet. */
+/** Key under which readers wait for changes of a namespace (see `WaitingReaders`). Pass undefined for a namespace that does not exist yet. */
 export const namespaceWaitKey = (namespaceId: number | undefined): number =>
   -1 - (namespaceId ?? 0);

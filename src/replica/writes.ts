@@ -1,5 +1,5 @@
-// Writes entries to the log, one write at a time. A leader seals entries from requests, a follower receives them sealed. Entries
-// stay in memory until they are applied.
+// Writes entries to the log, one disk write at a time. A leader builds entries from requests; a follower receives them
+// complete. Entries stay in memory until they are applied.
 
 import { assert } from "../lib/assert.ts";
 import { ByteWriter, viewOf } from "../lib/bytes.ts";
@@ -17,14 +17,14 @@ import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 export class Writes {
   readonly batcher: Batcher;
   readonly unapplied = new UnappliedEntries();
-  /** When the last write with entries was submitted. */
+  /** When the last disk write with log entries was submitted. */
   submittedMs = 0;
   readonly #consensus: Consensus;
   readonly #time: LogClock;
   readonly #gathering: Gathering;
-  /** A write that is in flight for longer than this counts as stalled: twice the election timeout, in milliseconds. */
+  /** A disk write that is in flight for longer than this counts as stalled: twice the election timeout, in milliseconds. */
   readonly #stuckMs: number;
-  /** When the log last got a write, empty frames included. */
+  /** When the last disk write to the log was submitted, including writes without entries. */
   #appendedMs = 0;
 
   constructor(consensus: Consensus, time: LogClock, recovered: RecoveredLog, electionMs: number) {
@@ -55,7 +55,7 @@ export class Writes {
     return this.#consensus.raft.lastIndex + 1;
   }
 
-  /** Index of the newest entry that a request waits for; equal to the applied index when nothing is in flight. */
+  /** Index of the newest log entry that a request waits for; equal to the applied index when nothing is in flight. */
   get pendingIndex(): number {
     return this.batcher.isOpen ? this.openIndex : this.#consensus.raft.lastIndex;
   }
@@ -66,15 +66,15 @@ export class Writes {
   }
 
   /**
-   * Puts control commands into an entry of their own, so that they keep their place between earlier and later requests. Returns
-   * its index.
+   * Puts control commands into a log entry of their own, so that they keep their place between earlier and later requests.
+   * Returns the entry's index.
    */
   propose(commands: readonly ControlCommand[]): number {
     assert(commands.length > 0, "An entry must have commands");
     return this.#seal(commands, false);
   }
 
-  /** Puts a membership into an entry of its own. Returns its index. */
+  /** Proposes a new cluster membership in a log entry of its own. Returns the entry's index. */
   proposeMembership(membership: Membership): number {
     return this.#seal([{ kind: "configured", membership }], true);
   }
@@ -101,14 +101,14 @@ export class Writes {
     if (this.#consensus.log.isIdle) this.#consensus.wantTurn();
   }
 
-  /** Submits the next write, unless one is in flight. @param isOpen Whether this node accepts requests, which may still arrive. */
+  /** Submits the log's next disk write, unless one is in flight. @param isOpen Whether this node accepts requests, which may still arrive. */
   submit(isOpen: boolean, appliedIndex: number): void {
     const { clock, log, raft } = this.#consensus;
     const { batcher } = this;
     if (!log.isIdle || batcher.isEmpty) return;
-    // A term must be durable before its entries are: recovery would otherwise conclude that a vote was lost.
+    // A Raft term must be durable before its log entries are: recovery would otherwise conclude that a vote was lost.
     if (!raft.isStateSaved) return;
-    // Entries from a leader are written without delay.
+    // Only client requests wait to be batched. Log entries from a leader are written without delay.
     if (isOpen && batcher.queue.length === 0 && this.#gathering.isOn(batcher.added, clock)) {
       this.#consensus.wantTurn();
       return;
@@ -127,12 +127,12 @@ export class Writes {
     this.#appendedMs = this.submittedMs;
   }
 
-  /** Called when the write in flight has become durable. */
+  /** Called when the log's disk write in flight has become durable. */
   synced(): void {
     this.#gathering.synced(this.batcher.added);
   }
 
-  /** Writes an empty frame when there was no write for a while: it states that the last write is durable. */
+  /** When the log has been idle for a while, appends a write without entries, which records that the last write is durable. */
   appendIdleFrame(now: number): void {
     const { log, raft, tuning } = this.#consensus;
     if (!this.batcher.isEmpty || !log.needsIdleFrame(raft.commitIndex)) return;
@@ -145,14 +145,14 @@ export class Writes {
     return !this.#consensus.log.isIdle && now - this.#appendedMs >= this.#stuckMs;
   }
 
-  /** Whether no write waits or is in flight. On a leader, all entries must be applied, too. */
+  /** Whether no log write is queued or in flight. On a leader, all entries must be applied, too. */
   get isDrained(): boolean {
     const { log, raft } = this.#consensus;
     if (!this.batcher.isEmpty || !log.isIdle) return false;
     return raft.role !== "leader" || this.unapplied.isEmpty;
   }
 
-  /** Removes the entries from `index` on: another leader has written others in their place. */
+  /** Truncates the log from `index` on, because a new leader has written other entries in their place. */
   truncate(index: number, applied: ChainEnd): void {
     const { log, logger } = this.#consensus;
     const { first, end } = this.unapplied.cutAt(index, applied);
@@ -167,14 +167,14 @@ export class Writes {
 }
 
 /**
- * Decides at each pass of the event loop whether a write waits for requests that are still arriving. A write of many requests
- * costs little more than a write of one, and each write takes as much processor time as ten requests. No timer runs.
- * `added` is the number of requests since the start.
+ * Group commit: decides at each pass of the event loop whether a disk write waits for requests that are still arriving. A
+ * write of many requests costs little more than a write of one, and each write takes as much processor time as ten
+ * requests. No timer runs. `added` is the number of requests since startup.
  */
 export class Gathering {
   #seen = 0;
   #emptyPasses = 0;
-  /** Number of requests in all writes so far, and in the write in flight. */
+  /** Number of requests in all disk writes so far, and in the write in flight. */
   #submitted = 0;
   #inFlight = 0;
   /** Number of requests that the next group commit waits for: as many as were in progress when the last write ended. */
@@ -199,7 +199,7 @@ export class Gathering {
     return now < this.#untilMs;
   }
 
-  /** Stops waiting for more requests for the current write. The next write may wait again. */
+  /** Stops waiting for more requests to batch into the current disk write. The next write may wait again. */
   end(): void {
     this.#untilMs = 0;
   }
@@ -210,7 +210,7 @@ export class Gathering {
     this.#submitted = added;
   }
 
-  /** The write is durable. Its clients are answered and may send again, and others have sent requests meanwhile. */
+  /** Called when a disk write is durable. Its clients are answered and may send again, and other clients have sent requests meanwhile. */
   synced(added: number): void {
     this.#expected = this.#inFlight + added - this.#submitted;
   }

@@ -1,4 +1,4 @@
-// A token bucket.
+// A token bucket for the rate limits of the sandbox.
 
 /** A token bucket that limits the rate of requests or visits. Times are in milliseconds of a monotonic clock. */
 export class Allowance {
@@ -7,7 +7,7 @@ export class Allowance {
   #left: number;
   #atMs: number;
 
-  /** @param perSecond How fast the bucket is refilled, up to `burst`. */
+  /** @param perSecond Tokens that are added to the rate limiter's bucket per second, up to `burst`. */
   constructor(burst: number, perSecond: number, nowMs: number) {
     this.#burst = burst;
     this.#perMs = perSecond / 1000;
@@ -15,7 +15,7 @@ export class Allowance {
     this.#atMs = nowMs;
   }
 
-  /** Takes one token. Returns false when there is none. */
+  /** Takes one token from the rate limiter's bucket. Returns false if the bucket is empty. */
   take(nowMs: number): boolean {
     this.#left = Math.min(this.#burst, this.#left + (nowMs - this.#atMs) * this.#perMs);
     this.#atMs = nowMs;

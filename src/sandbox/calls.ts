@@ -15,14 +15,14 @@ const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 const KEY_CHARS_MAX = 200;
 const GROUP_CHARS_MAX = 120;
 
-/** The JSON fields that the page sends. */
+/** The JSON fields of a request from the sandbox's web page. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Handles a request from the page. */
+/** Handles a request from the sandbox's web page. */
 export type Call = (visitor: Visitor, fields: Fields) => Promise<Response>;
 
 const isName = (value: unknown): value is string => typeof value === "string" && NAME.test(value);
-/** Whether a text can be a group name in a path, percent-encoded. The node checks the remaining rules. */
+/** Whether `value` can be a percent-encoded consumer group name in a URL path. The node checks the remaining naming rules. */
 const isGroup = (value: unknown): value is string =>
   typeof value === "string" &&
   value !== "" &&
@@ -70,7 +70,7 @@ const produce: Call = async (visitor, { topic, partition, key, value }) => {
   if (bytes > VALUE_BYTES_MAX) return wrong(`A value can have up to ${VALUE_BYTES_MAX} bytes here`);
   if (visitor.writtenBytes + bytes > VISITOR_BYTES_MAX)
     return refusal("written_enough", "You have written as much as a visitor may: start over");
-  // Each record also costs a fixed amount, so that empty values count, too.
+  // Charge a fixed amount per record, too, so that empty values also count towards the visitor's write quota.
   visitor.writtenBytes += bytes + KEY_CHARS_MAX;
   const query = new URLSearchParams();
   if (partition !== undefined) query.set("partition", String(partition));
@@ -95,7 +95,7 @@ const commit: Call = async (visitor, { topic, group, partition, offset }) => {
   return passed(await visitor.call("POST", "/broker/commit", body));
 };
 
-/** Topics, partitions, groups and members, without the address of the node. */
+/** Returns the topics, partitions, consumer groups and members of a visitor's node, without the node's address. */
 const view: Call = async (visitor) => {
   const [topics, members] = await Promise.all([
     visitor.call("GET", "/broker/topics"),
@@ -119,7 +119,7 @@ const view: Call = async (visitor) => {
   });
 };
 
-/** All requests by path. Each is a POST with a JSON object. */
+/** The handlers of the sandbox page's requests, by URL path. Each request is a POST with a JSON object. */
 export const CALLS: Readonly<Record<string, Call>> = {
   "/api/view": view,
   "/api/topics": createTopic,

@@ -1,4 +1,4 @@
-// Runs crash tests for visitors. The reply has one line of JSON per step, and the report as its last line. It ends when the
+// Runs crash tests for sandbox visitors. The reply has one line of JSON per step, and the report as its last line. A crash test ends when the
 // client disconnects.
 
 import { type ProofStep, prove } from "../proof/mod.ts";
@@ -13,7 +13,7 @@ const ENCODER = new TextEncoder();
 /** What the sandbox needs to run crash tests: how to start nodes, the version, and an error logger. */
 export interface ProofsOptions extends NodeOptions {
   readonly version: string;
-  /** Logs an error. The message may contain paths, so visitors never see it. */
+  /** Logs an error. The message may contain paths, so sandbox visitors never see it. */
   readonly complain: (message: string) => void;
 }
 

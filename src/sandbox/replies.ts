@@ -4,7 +4,7 @@
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/** Headers of every reply. */
+/** HTTP headers of every reply of the sandbox. */
 export const HEADERS: Readonly<Record<string, string>> = {
   "content-security-policy": POLICY,
   "x-content-type-options": "nosniff",
@@ -16,7 +16,7 @@ export const HEADERS: Readonly<Record<string, string>> = {
 
 const RETRY_SECONDS = "5";
 
-/** The error codes of the sandbox, with their status. */
+/** The error codes of the sandbox, with their HTTP status. */
 const REFUSALS = {
   bad_request: 400,
   no_visit: 401,
@@ -33,7 +33,7 @@ const REFUSALS = {
 /** An error code of the sandbox's HTTP API. */
 export type RefusalCode = keyof typeof REFUSALS;
 
-/** An error reply, in the same form as those of a node. */
+/** Builds an error reply of the sandbox, in the same format as a node's error replies. */
 export function refusal(code: RefusalCode, message: string): Response {
   const status = REFUSALS[code];
   return json({ ok: false, error: code, message }, status, {
@@ -41,7 +41,7 @@ export function refusal(code: RefusalCode, message: string): Response {
   });
 }
 
-/** A JSON reply. */
+/** Builds a JSON reply of the sandbox. */
 export function json(
   value: unknown,
   status = 200,

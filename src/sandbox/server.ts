@@ -14,12 +14,12 @@ const COOKIE = "ayder_sandbox";
 /** Seconds without traffic after which a connection is closed. A crash test reports progress more often. */
 const CONNECTION_IDLE_S = 120;
 
-/** The options of a sandbox. */
+/** The options of the sandbox server, which gives each visitor of its web page a trial node. */
 export interface SandboxOptions {
   readonly host: string;
   /** The port for HTTP; 0 selects a free port. */
   readonly port: number;
-  /** The executable of the nodes, with its first arguments. */
+  /** The executable that the sandbox runs as a node, with its first arguments. */
   readonly program: readonly string[];
   /** Environment variables for every node. The sandbox adds the node's Ayder settings to them. */
   readonly env: Readonly<Record<string, string>>;
@@ -32,7 +32,7 @@ export interface OpenSandbox extends AsyncDisposable {
   readonly url: string;
 }
 
-/** Starts a sandbox. Throws when it cannot listen. */
+/** Starts the sandbox's HTTP server. Throws when it cannot listen on its port. */
 export function openSandbox(options: SandboxOptions): OpenSandbox {
   const visitors = new Visitors(options);
   const proofs = new Proofs(options);
@@ -72,7 +72,7 @@ interface Services {
 }
 
 /**
- * The IP address of the client. Behind a proxy on this machine, it is the last entry of the header: clients can forge
+ * The IP address of the client. Behind a proxy on this machine, it is the last entry of `X-Forwarded-For`: clients can forge
  * earlier ones.
  */
 function clientOf({ headers }: Request, address = ""): string | undefined {
@@ -107,7 +107,7 @@ async function answer(request: Request, services: Services): Promise<Response> {
   return await call(request, services, { visitor, id, pathname });
 }
 
-/** Starts a visit, or confirms an existing one. */
+/** Starts a sandbox visit with a new trial node, or confirms the client's existing visit. */
 function visit({ visitors, client }: Services, visitor: Visitor | undefined): Response {
   if (visitor !== undefined) return json({ ok: true, isNew: false });
   const id = visitors.enter(client);

@@ -1,4 +1,4 @@
-// One visitor: a node with a temporary directory, the usage so far, and the end of the visit.
+// One visitor of the sandbox: a node with a temporary directory, the visitor's usage so far, and when the visit expires.
 
 import { makeScratch, type NodeProcess, type Scratch, startNode } from "../proof/mod.ts";
 import { Allowance } from "./allowance.ts";
@@ -13,19 +13,19 @@ import {
 
 const TOKEN_BYTES = 24;
 
-/** How visitors' nodes are started. */
+/** How the sandbox starts the nodes of its visitors. */
 export interface NodeOptions {
   readonly program: readonly string[];
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** The reply of a visitor's node. */
+/** The HTTP reply of a sandbox visitor's node. */
 export interface NodeReply {
   readonly status: number;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A visitor with a node. Disposing of it stops the node and deletes its directory. */
+/** A sandbox visitor with a trial node. Disposing of the visitor stops the node and deletes its directory. */
 export class Visitor implements AsyncDisposable {
   readonly calls: Allowance;
   readonly #scratch: Scratch;
@@ -35,7 +35,7 @@ export class Visitor implements AsyncDisposable {
   readonly #bornMs: number;
   #seenMs: number;
   #url: string | undefined;
-  /** Bytes of values written so far. */
+  /** Bytes that count against the sandbox visitor's write quota so far: record values, plus a fixed amount per record. */
   writtenBytes = 0;
   /** When the visitor's last crash test started or ended. */
   provedMs = Number.NEGATIVE_INFINITY;
@@ -55,7 +55,7 @@ export class Visitor implements AsyncDisposable {
       (url) => {
         this.#url = url;
       },
-      () => undefined, // `state` reports a node that has ended; otherwise the visit is over.
+      () => undefined, // Ignore the failure: either the node has exited, which `state` reports, or the visit is over.
     );
   }
 
@@ -65,26 +65,26 @@ export class Visitor implements AsyncDisposable {
     return this.#url === undefined ? "starting" : "ready";
   }
 
-  /** Records that the visitor is active. */
+  /** Notes activity of the sandbox visitor, which resets the visit's idle timeout. */
   seen(nowMs: number): void {
     this.#seenMs = nowMs;
   }
 
-  /** Milliseconds until the visit ends if the visitor does nothing; 0: it has ended. */
+  /** Milliseconds until the sandbox visit expires if the visitor stays idle; 0 if it has expired. */
   leftMs(nowMs: number): number {
     // A visitor counts as active during a crash test.
     const idleMs = this.isProving ? 0 : nowMs - this.#seenMs;
     return Math.max(0, Math.min(IDLE_MS_MAX - idleMs, VISIT_MS_MAX - (nowMs - this.#bornMs)));
   }
 
-  /** Sends a request to the node with its only token. Undefined when the node does not answer. */
+  /** Sends a request to the visitor's node with that node's bearer token. Returns undefined when the node does not answer. */
   async call(method: "GET" | "POST", path: string, body?: string): Promise<NodeReply | undefined> {
     if (this.#url === undefined) return undefined;
     try {
       const reply = await fetch(`${this.#url}${path}`, {
         method,
         headers: { authorization: `Bearer ${this.#token}` },
-        // If a kept-alive connection breaks, `fetch` would send the request a second time.
+        // Disable keep-alive: if a reused connection breaks, `fetch` would send the request a second time.
         keepalive: false,
         redirect: "error",
         signal: AbortSignal.timeout(CALL_MS_MAX),

@@ -1,4 +1,4 @@
-// Manages all visitors: it limits their number, and ends visits that are over.
+// Manages the visitors of the sandbox: limits their number, and ends expired visits.
 
 import { Allowance } from "./allowance.ts";
 import {
@@ -13,16 +13,16 @@ import { type NodeOptions, Visitor } from "./visitor.ts";
 const ID_BYTES = 32;
 const MINUTE_S = 60;
 
-/** All visitors by id. The ids are random, so they cannot be guessed. */
+/** All sandbox visitors by id. The ids are random, so they cannot be guessed. */
 export class Visitors implements AsyncDisposable {
   readonly #options: NodeOptions;
   readonly #visitors = new Map<string, Visitor>();
-  /** The IP address of each visitor, if known. */
+  /** The IP address of each sandbox visitor, if known. */
   readonly #clients = new Map<string, string>();
   readonly #clock: () => number;
   readonly #visits: Allowance;
   readonly #sweeping: Timer;
-  /** Visitors whose nodes are still stopping. They count towards the limit. */
+  /** Departed sandbox visitors whose nodes are still stopping. They count towards the limit of visitors. */
   readonly #leaving = new Set<Promise<void>>();
 
   /** @param clock A monotonic clock in milliseconds. */
@@ -33,7 +33,7 @@ export class Visitors implements AsyncDisposable {
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS);
   }
 
-  /** Finds a visitor whose visit has not ended. */
+  /** Finds a sandbox visitor by id, unless the visit has expired. */
   find(id: string | undefined): Visitor | undefined {
     const visitor = id === undefined ? undefined : this.#visitors.get(id);
     return visitor !== undefined && visitor.leftMs(this.#clock()) > 0 ? visitor : undefined;
@@ -58,7 +58,7 @@ export class Visitors implements AsyncDisposable {
     return id;
   }
 
-  /** Ends a visit. */
+  /** Ends a sandbox visit and stops the visitor's node. */
   async leave(id: string): Promise<void> {
     const visitor = this.#visitors.get(id);
     if (visitor === undefined) return;

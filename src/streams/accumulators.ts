@@ -1,4 +1,4 @@
-// Collect the values of one aggregate in one group. Counts and sums are exact.
+// The accumulators of a query's aggregate functions: each holds one aggregate's state for one group. Counts and sums are exact.
 
 import type { Numeric } from "../lib/decimal.ts";
 import {
@@ -14,21 +14,22 @@ import { ExactSum } from "./exact-sum.ts";
 import { memoryOf } from "./record.ts";
 import { SortedNumbers } from "./sorted-numbers.ts";
 
-/** Collects the values of one aggregate in one group. */
+/** The running state of one aggregate function for one group of records in a query. */
 export interface Accumulator {
   /**
-   * Adds the value of a record; undefined when the field is missing. @param timeMs The time of the record in its window.
-   * @returns the bytes by which the state has grown.
+   * Adds a record's field to the aggregate; `value` is undefined when the field is missing.
+   * @param timeMs The time of the record in its window.
+   * @returns the bytes by which the accumulator's state has grown.
    */
   take(value: Value | undefined, timeMs: number): number;
   /** Adds the state of another accumulator of the same aggregate, whose records are later. */
   merge(other: Accumulator): void;
   result(): Value;
-  /** Number of values that the result ignores because it cannot use them. */
+  /** Number of values that the aggregate ignores because it cannot use them, such as non-numeric texts in a sum. */
   readonly unused: number;
 }
 
-/** Counts records, or only those in which a field exists and is not null. */
+/** The `count` aggregate: counts records, or only those in which a field exists and is not null. */
 export class Count implements Accumulator {
   readonly unused = 0;
   readonly #hasField: boolean;
@@ -52,7 +53,7 @@ export class Count implements Accumulator {
   }
 }
 
-/** Sums numbers and texts with numbers. The average is the sum divided by their count. */
+/** The sum and average aggregates: adds numbers and numeric strings. The average is the sum divided by their count. */
 export class Sum implements Accumulator {
   readonly #isAverage: boolean;
   readonly #sum = new ExactSum();
@@ -92,8 +93,8 @@ export class Sum implements Accumulator {
 }
 
 /**
- * The smallest or greatest value, as it is in its record. Texts compare as texts. If there are numbers, too, only numbers and
- * texts with numbers count.
+ * The minimum or maximum aggregate, which returns the value as it is in its record. Texts compare as texts. If there are
+ * also numbers, only numbers and numeric strings count.
  */
 export class Extreme implements Accumulator {
   readonly #direction: number;
@@ -102,11 +103,11 @@ export class Extreme implements Accumulator {
   #number: Numeric | undefined;
   #value: Value = null;
   #hasNumbers = false;
-  /** Number of string values that are not numeric. */
+  /** Number of non-numeric strings that the minimum or maximum aggregate has seen. */
   #words = 0;
   #others = 0;
 
-  /** @param direction -1: the smallest, 1: the greatest. */
+  /** @param direction -1 computes the minimum, and 1 the maximum. */
   constructor(direction: 1 | -1) {
     this.#direction = direction;
   }
@@ -159,7 +160,7 @@ export class Extreme implements Accumulator {
   }
 }
 
-/** The value of the record with the earliest or latest time. For equal times it is the first or last one that was read. */
+/** The `first` or `last` aggregate: the value of the record with the earliest or latest time. Ties go to the first or last record read. */
 export class Edge implements Accumulator {
   readonly unused = 0;
   readonly #isLast: boolean;
@@ -191,10 +192,10 @@ export class Edge implements Accumulator {
   }
 }
 
-/** Approximate memory of an entry in a set, besides its text. */
+/** Approximate bytes of one entry in the set of distinct values, besides its text. */
 const ENTRY_BYTES = 80;
 
-/** Counts distinct values. */
+/** The aggregate that counts the distinct values of a field. */
 export class Distinct implements Accumulator {
   readonly unused = 0;
   #seen = new Set<string>();
@@ -219,7 +220,7 @@ export class Distinct implements Accumulator {
   }
 }
 
-/** Memory of a number in a sorted collection. */
+/** Bytes of memory per number in the sorted collection of a percentile aggregate. */
 const SORTED_BYTES = 16;
 
 /** An exact nearest-rank percentile: the smallest value that is at least as large as `percent` percent of all values. */

@@ -1,4 +1,4 @@
-// Groups records and aggregates them per window. The state that it keeps is limited in groups and in bytes.
+// Groups a query's records and aggregates them per time window. The aggregation's state is limited in groups and in bytes.
 // Records are in the same group when the `group_by` fields have equal values of the same type; a missing field counts as
 // null.
 
@@ -16,20 +16,20 @@ import type { StreamRecord } from "./record.ts";
 import { Top } from "./top.ts";
 import { compileWindow, firstStart, type Window, type WindowSpec } from "./window.ts";
 
-/** Maximum number of fields to group by. */
+/** Maximum number of `group_by` fields in one query. */
 export const GROUP_FIELDS_MAX = 32;
 
-/** An aggregation, as requests specify it. */
+/** The grouping and aggregation of a query, as its HTTP request specifies them. */
 export interface AggregateSpec {
   readonly group_by?: readonly string[] | undefined;
   readonly measures?: readonly MeasureSpec[] | undefined;
-  /** Conditions on the rows of the result. */
+  /** Filter conditions on the aggregated rows, like SQL's `HAVING`. */
   readonly having?: readonly Condition[] | undefined;
   readonly order_by?: readonly OrderField[] | undefined;
   readonly limit?: number | undefined;
 }
 
-/** A compiled aggregation. */
+/** The compiled grouping and aggregation of a query. */
 export interface Aggregation {
   readonly names: readonly string[];
   readonly reads: readonly Read[];
@@ -40,7 +40,7 @@ export interface Aggregation {
   readonly groupsMax: number;
 }
 
-/** Compiles an aggregation with or without windows. */
+/** Compiles the grouping and aggregation of a query, with or without time windows. */
 export function compileAggregation(
   spec: AggregateSpec,
   windowSpec: WindowSpec | undefined,
@@ -62,7 +62,7 @@ export function compileAggregation(
   return succeed({ ...parts, wants: wants.value, order: order.value, groupsMax });
 }
 
-/** Finds the columns of the result by their names: aggregates, fields to group by, and the ends of the window. */
+/** Resolves column names in an aggregation's result: aggregates, `group_by` fields, and the start and end of the time window. */
 function columnCompiler({
   names,
   measures,
@@ -88,9 +88,7 @@ function columnCompiler({
 
 const NAME_CHARS_MAX = 64;
 
-/**
- * The state of one group in one window. `firstMs` is the start of the window. In a session, `lastMs` is its newest time.
- */
+/** The aggregate state of one group in one time window. `firstMs` is the window's start; in a session window, `lastMs` is its newest time. */
 interface Cell {
   firstMs: number;
   lastMs: number;
@@ -103,7 +101,7 @@ interface Place {
   readonly cell: Cell;
 }
 
-/** The end of a window. A session ends when its gap is over. */
+/** The end of a time window. A session window ends when its inactivity gap has passed. */
 const endOf = ({ firstMs, lastMs }: Cell, { kind, sizeMs }: Window): number =>
   (kind === "session" ? lastMs : firstMs) + sizeMs;
 
@@ -111,11 +109,11 @@ interface Group {
   readonly values: readonly Value[];
   /** The group's aggregate state by window start time; without windows, one entry at 0. Not used for session windows. */
   readonly cells: Map<number, Cell>;
-  /** The sessions of the group by time. The gap between two of them is always longer than `gap_ms`. */
+  /** The group's session windows, sorted by time. The gap between two sessions is always longer than `gap_ms`. */
   readonly sessions: Cell[];
 }
 
-/** Approximate bytes of a group, of its state in one window, and of an accumulator: measured with 100,000 of each. */
+/** Approximate bytes of an aggregation's group, of its state in one window, and of an accumulator: measured with 100,000 of each. */
 const GROUP_BYTES = 400;
 const CELL_BYTES = 200;
 const ACCUMULATOR_BYTES = 200;
@@ -123,10 +121,10 @@ const ACCUMULATOR_BYTES = 200;
 /** Number of result rows that are processed before the generator yields to other work: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
-/** One row of the result. */
+/** One row of an aggregation's result. */
 export type AggregateRow = Record<string, Value>;
 
-/** A running aggregation. */
+/** The state of a query's aggregation while records are being added. */
 export class Aggregates {
   readonly #plan: Aggregation;
   readonly #limits: StreamLimits;
@@ -135,11 +133,11 @@ export class Aggregates {
   #cells = 0;
   #bytes = 0;
   #newestMs = Number.NEGATIVE_INFINITY;
-  /** Number of records that were left out of a window because it was closed. */
+  /** Number of late records, which were left out of a time window because it was already closed. */
   late = 0;
-  /** Number of records without a valid timestamp, which belong to no window. */
+  /** Number of records without a valid timestamp, which belong to no time window. */
   withoutTime = 0;
-  /** Values that an aggregate function cannot use, such as texts for a sum. Known once all rows were returned. */
+  /** Number of values that an aggregate function cannot use, such as texts for a sum. Known once all rows were returned. */
   notMeasured = 0;
 
   constructor(plan: Aggregation, limits: StreamLimits) {
@@ -150,12 +148,12 @@ export class Aggregates {
     if (plan.window === undefined && plan.names.length === 0) this.#cell(this.#newGroup("", []), 0);
   }
 
-  /** Number of groups, counted per window. */
+  /** Number of groups in the aggregation, counted once per time window. */
   get size(): number {
     return this.#cells;
   }
 
-  /** Adds a record. */
+  /** Adds a record to the aggregation. Returns a refusal when a limit is exceeded. */
   take(record: StreamRecord): Refusal | undefined {
     const { window } = this.#plan;
     if (window === undefined) {
@@ -169,7 +167,7 @@ export class Aggregates {
     }
     if (timeMs > this.#newestMs) this.#newestMs = timeMs;
     const { latenessMs } = window;
-    // Windows that ended at this time or before are closed.
+    // The watermark: time windows that ended at or before this time are closed.
     const closedMs = latenessMs === undefined ? undefined : this.#newestMs - latenessMs;
     if (window.kind === "session") {
       const cell = this.#session(this.#group(record), window, timeMs, closedMs);
@@ -178,7 +176,7 @@ export class Aggregates {
       return this.#refusal();
     }
     const first = firstStart(window, timeMs);
-    // Hops may be longer than the window. Then a time can be between two windows.
+    // The hop of a hopping window may be longer than its size. Then a record's time can fall between two windows.
     if (first > timeMs) return undefined;
     const firstOpen =
       closedMs === undefined ? first : Math.max(first, firstStart(window, closedMs));
@@ -191,8 +189,8 @@ export class Aggregates {
   }
 
   /**
-   * Returns the rows in the requested order, otherwise by window and in the order in which the groups appeared. It sometimes
-   * yields undefined, so that the caller can let other work run.
+   * Yields the aggregated rows in the requested order, otherwise by window and in the order in which the groups appeared.
+   * Sometimes yields undefined, so that the caller can let other work run.
    */
   *rows(): Generator<AggregateRow | undefined> {
     const { window, wants, order, groupsMax } = this.#plan;
@@ -276,7 +274,7 @@ export class Aggregates {
   }
 
   /**
-   * Finds the session for a time. Creates one if necessary, or extends a session, and merges it with the next one if the gap
+   * Finds a group's session window for a time. Creates or extends a session if necessary, and merges it with the next session if the gap
    * closes. Undefined when the time is too late: a session is closed when no record from `closedMs` on could extend it.
    */
   #session(

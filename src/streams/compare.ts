@@ -5,10 +5,10 @@ import { Decimal, exactNumber, NUMBER_CHARS_MAX, type Numeric } from "../lib/dec
 import { type Json, writeJson } from "../lib/json.ts";
 import { timeInText } from "./time-text.ts";
 
-/** A value in a record. Numbers are finite and have all digits of the record. */
+/** A value in a decoded record. Numbers are finite, and keep all digits that they have in the record. */
 export type Value = Json;
 
-/** A record as an object with fields. */
+/** The decoded value of a record, as an object with fields. */
 export type Fields = { readonly [field: string]: Value };
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
@@ -16,7 +16,7 @@ const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 /** Parses a text in the number format of JSON. Undefined when it is not a number, or out of range. */
 export function numberInText(text: string): Numeric | undefined {
   const code = text.charCodeAt(0);
-  // A quick check first, because most texts are not numbers.
+  // Check the first character before parsing a number, because most texts are not numbers.
   if (code !== 45 && !(code >= 48 && code <= 57)) return undefined;
   return text.length <= NUMBER_CHARS_MAX && NUMBER.test(text) ? exactNumber(text) : undefined;
 }
@@ -63,7 +63,7 @@ export function compareTexts(a: string, b: string): number {
     const left = a.charCodeAt(i);
     const right = b.charCodeAt(i);
     if (left === right) continue;
-    // Surrogate pairs stand for code points above all single units.
+    // UTF-16 surrogate pairs stand for code points above all single code units.
     const isLeftPair = left >= 0xd8_00 && left <= 0xdf_ff;
     const isRightPair = right >= 0xd8_00 && right <= 0xdf_ff;
     if (isLeftPair !== isRightPair) return isLeftPair ? 1 : -1;
@@ -128,14 +128,14 @@ export function identityOf(value: Value): string {
 }
 
 /**
- * A hash text: two values that are equal by `equals` always have the same one. A number has the same as a text with this
- * number or time. Different spellings of a number as text also share one, but `equals` tells them apart.
+ * A hash key for a value: values that are equal by `equals` always have the same key. A number has the same key as a text
+ * with this number or time. Different spellings of a number as text also share a key, but `equals` tells them apart.
  */
 export function markOf(value: Value): string {
   const number = numberOf(value) ?? (typeof value === "string" ? timeInText(value) : undefined);
   if (number !== undefined) return `n${digitsOf(number)}`;
   if (typeof value === "string") return `s${value}`;
-  // All objects share one hash text, because numbers in them compare by value. `equals` then decides.
+  // All objects share one hash key, because numbers in them compare by value. `equals` then decides whether they match.
   return typeof value === "object" ? "o" : String(value);
 }
 
@@ -150,7 +150,7 @@ function digitsOf(number: Numeric): string {
     : `${simplest}`;
 }
 
-/** A value as part of the `key` of a row. */
+/** Formats a value as a part of the `key` field of a result row. */
 export function keyText(value: Value): string {
   if (typeof value === "string") return value;
   return value instanceof Decimal ? value.toString() : writeJson(value);

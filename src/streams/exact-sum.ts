@@ -2,7 +2,7 @@
 
 import { Decimal, type Numeric } from "../lib/decimal.ts";
 
-/** Powers of ten by which most decimals become integers. */
+/** Powers of ten that scale most decimal numbers to integers, which can be added exactly. */
 const POWERS = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
 /** Decimals with up to 15 digits correspond to exactly one double. */
 const DIGITS_15 = 1e15;
@@ -13,15 +13,15 @@ export class ExactSum {
   readonly #sums: number[] = [0];
   /** The sum of the numbers that do not fit into the scaled integers of `#sums`. */
   #rest: Decimal | undefined;
-  /** The number of decimal places that sufficed for the last number added, and is tried first for the next one. */
+  /** The number of decimal places that sufficed for the last number added to the sum. It is tried first for the next number. */
   #digits = 1;
 
-  /** Adds a number. */
+  /** Adds a number to the exact sum. */
   add(value: Numeric): void {
     if (typeof value !== "number" || !this.#addShort(value)) this.#addRest(Decimal.of(value));
   }
 
-  /** Adds another sum. */
+  /** Adds another exact sum to this sum. */
   merge(other: ExactSum): void {
     for (const [digits, sum] of other.#sums.entries()) this.#addAt(digits, sum);
     if (other.#rest !== undefined) this.#addRest(other.#rest);
@@ -34,7 +34,7 @@ export class ExactSum {
     );
   }
 
-  /** Adds a double that stands for a decimal with few digits. @returns false for any other double. */
+  /** Adds a double to the sum if it stands for a decimal with few digits. @returns false for any other double. */
   #addShort(value: number): boolean {
     if (Number.isSafeInteger(value)) {
       this.#addAt(0, value);
@@ -53,7 +53,7 @@ export class ExactSum {
   #addWith(digits: number, value: number): boolean {
     const power = POWERS[digits] as number;
     const integer = Math.round(value * power);
-    // The division rounds correctly, so the double stands for this decimal if the result is the same.
+    // Floating-point division rounds correctly, so if the scaled integer divides back to the same double, it is that double's exact decimal.
     if (integer / power !== value || Math.abs(integer) > DIGITS_15) return false;
     this.#addAt(digits, integer);
     return true;

@@ -11,13 +11,13 @@ import { compileProjection, type Project } from "./project.ts";
 import { memoryOf, type StreamRecord } from "./record.ts";
 import { TIME_MS_MAX, Times, type TimeUnit } from "./time.ts";
 
-/** Kinds of joins. */
+/** The supported types of joins, as in SQL. */
 export const JOIN_TYPES = ["inner", "left", "right", "full"] as const;
 
 /** Maximum number of key fields in one join. */
 export const JOIN_KEYS_MAX = 16;
 
-/** A join without its sources, as requests specify it. */
+/** A join without its input topics, as its HTTP request specifies it. */
 export interface JoinSpec {
   readonly left_filter?: readonly Condition[] | undefined;
   readonly right_filter?: readonly Condition[] | undefined;
@@ -25,9 +25,9 @@ export interface JoinSpec {
   readonly right_keys: readonly string[];
   readonly type: (typeof JOIN_TYPES)[number];
   readonly size_ms: number;
-  /** Whether the right record of a pair must not be older than the left one. */
+  /** Whether the right record of a joined pair must not be older than the left record. */
   readonly left_first: boolean;
-  /** Milliseconds by which a record may be late. Undefined: no record is too late. */
+  /** Milliseconds by which a record may arrive late and still be joined. Undefined: no record is too late. */
   readonly allowed_lateness_ms: number | undefined;
   readonly left_field?: string | undefined;
   readonly right_field?: string | undefined;
@@ -35,8 +35,8 @@ export interface JoinSpec {
   readonly right_unit?: TimeUnit | undefined;
   readonly dedupe: "none" | "once" | "one_to_one";
   /**
-   * With `once`: whether to return pairs whose records have the same offset and partition. Only one of the two directions
-   * returns them.
+   * With `dedupe: "once"`: whether a join returns pairs whose records have the same offset and partition. If a join is run
+   * in both directions, only one of them should return such pairs.
    */
   readonly keeps_ties: boolean;
   readonly left_fields: readonly string[];
@@ -53,18 +53,18 @@ interface SidePlan {
   readonly keys: readonly Read[];
   readonly times: Times;
   readonly project: Project;
-  /** Whether unmatched records of this side are returned. */
+  /** Whether the join returns the unmatched records of this side, as in an outer join. */
   readonly isOuter: boolean;
 }
 
-/** A compiled join. */
+/** The compiled plan of a join of two topics. */
 export interface JoinPlan {
   readonly left: SidePlan;
   readonly right: SidePlan;
   readonly spec: JoinSpec;
 }
 
-/** Compiles a join. */
+/** Validates the definition of a join, and compiles it into a plan. */
 export function compileJoin(spec: JoinSpec): Result<JoinPlan, Refusal> {
   const { left_keys: leftKeys, right_keys: rightKeys } = spec;
   if (leftKeys.length === 0 || rightKeys.length === 0) return fail(refuse("missing_join_keys"));
@@ -106,18 +106,18 @@ function compileSide(spec: JoinSpec, side: SideName, isOuter: boolean): Result<S
   });
 }
 
-/** A record that was collected for the join. */
+/** A record that a join keeps in memory until both inputs have ended. */
 interface Member {
   /** The record's fields that appear in the join's output. */
   readonly shown: Fields;
   readonly keys: readonly Value[];
-  /** Whether the record has all keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
+  /** Whether the record has all join keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
   readonly hasKeys: boolean;
   readonly timeMs: number;
   readonly partition: number;
   readonly offset: number;
   isMatched: boolean;
-  /** The next record of the same side whose keys have the same hash text (`markOfAll`). */
+  /** The next record in the same bucket of the join's hash table: same side, same hash key (`markOfAll`). */
   next: Member | undefined;
 }
 
@@ -131,16 +131,16 @@ export interface JoinRow {
   readonly right: Fields | null;
 }
 
-/** Approximate memory of a collected record besides its fields and keys. */
+/** Approximate bytes of a record that a join keeps in memory, besides its fields and keys. */
 const MEMBER_BYTES = 500;
 
 class Side {
   readonly plan: SidePlan;
   readonly members: Member[] = [];
   newestMs = Number.NEGATIVE_INFINITY;
-  /** Number of records that passed the filter. */
+  /** Number of records on this side of the join that passed its filter. */
   matched = 0;
-  /** Number of records that lack one of the keys. */
+  /** Number of records on this side of the join that lack one of the join keys. */
   withoutKey = 0;
   withoutTime = 0;
   late = 0;
@@ -150,7 +150,7 @@ class Side {
   }
 }
 
-/** A running join. */
+/** The state of a running join: collects the records of both sides, then produces the pairs. */
 export class JoinRun {
   readonly #plan: JoinPlan;
   readonly #limits: StreamLimits;
@@ -160,7 +160,7 @@ export class JoinRun {
   #bytes = 0;
   #pairs = 0;
   rows = 0;
-  /** Number of rows that were not returned because of `max_rows`. */
+  /** Number of joined rows that were not returned because of `max_rows`. */
   rowsLeftOut = 0;
   outerLeft = 0;
   outerRight = 0;
@@ -173,25 +173,25 @@ export class JoinRun {
     this.#rowsMax = plan.spec.max_rows;
   }
 
-  /** Stops returning rows, because the reply is large enough. */
+  /** Makes the join return no more rows, because the reply is large enough. */
   shut(): void {
     this.#rowsMax = Math.min(this.#rowsMax, this.rows);
   }
 
-  /** Warnings for the client about the timestamps of the records. */
+  /** Warnings for the client about the timestamps of the joined records. */
   get warnings(): readonly string[] {
     const { left, right } = this.#plan;
     return [left, right].flatMap(({ times }) => times.warning ?? []);
   }
 
-  /** The watermark: the lesser of both sides' newest timestamps, minus the allowed lateness; undefined if a side is empty. */
+  /** The join's watermark: the lesser of both sides' newest timestamps, minus the allowed lateness; undefined if a side is empty. */
   get watermarkMs(): number | undefined {
     const newest = Math.min(this.left.newestMs, this.right.newestMs);
     if (newest === Number.NEGATIVE_INFINITY) return undefined;
     return newest - (this.#plan.spec.allowed_lateness_ms ?? 0);
   }
 
-  /** Adds a record of one side. */
+  /** Adds a record to the left or right side of the join. Returns a refusal when a limit is exceeded. */
   take(name: SideName, record: StreamRecord): Refusal | undefined {
     const side = this[name];
     const { wants, times, keys: reads, project } = side.plan;
@@ -210,7 +210,7 @@ export class JoinRun {
       return undefined;
     }
     const keys = reads.map((read) => read(record) ?? null);
-    // Null never matches, as in SQL. Otherwise all records without a value would match each other.
+    // A null join key never matches, as in SQL. Otherwise all records without a value would match each other.
     const hasKeys = !keys.includes(null);
     if (!hasKeys) side.withoutKey += 1;
     if (!hasKeys && !side.plan.isOuter) return undefined;
@@ -224,9 +224,9 @@ export class JoinRun {
   }
 
   /**
-   * Returns the rows: each left record with its matches, in the order of the right records, or alone if unmatched left
-   * records are requested. Unmatched right records follow at the end. It sometimes yields undefined, so that the caller can
-   * let other work run.
+   * Yields the rows of the join: each left record with its matches, in the order of the right records, or alone if
+   * unmatched left records are requested. Unmatched right records follow at the end. Sometimes yields undefined, so that
+   * the caller can let other work run.
    */
   *pairs(): Generator<JoinRow | undefined, Refusal | undefined> {
     const { spec } = this.#plan;
@@ -287,7 +287,7 @@ export class JoinRun {
     } = this.#plan.spec;
     const distanceMs = right.timeMs - left.timeMs;
     if (distanceMs > sizeMs || distanceMs < (isLeftFirst ? 0 : -sizeMs)) return false;
-    // `once` keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
+    // With `dedupe: "once"`, a join keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
     const order = left.offset - right.offset || left.partition - right.partition;
     if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
     if (dedupe === "one_to_one" && right.isMatched) return false;
@@ -307,10 +307,10 @@ export class JoinRun {
   }
 }
 
-/** Number of pairs that are compared before the generator yields: some ten microseconds. */
+/** Number of record pairs that a join compares before its generator yields to other work: about ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
-/** A hash text for the keys of a record: keys that are equal always have the same one. */
+/** A hash key for the join keys of a record: equal join keys always have the same hash key. */
 function markOfAll(keys: readonly Value[]): string {
   if (keys.length === 1) return markOf(keys[0] as Value);
   let mark = "";

@@ -2,7 +2,7 @@
 
 import { type Refusal, refuse } from "../model/errors.ts";
 
-/** The limits of one request. */
+/** The resource limits of one query or join. */
 export interface StreamLimits {
   /** Maximum number of groups of an aggregation, counted per time window. */
   readonly groupsMax: number;
@@ -22,7 +22,7 @@ const WORDS = {
   time_ms: "milliseconds",
 } as const;
 
-/** The refusal of a request that exceeds a limit. */
+/** The refusal of a query or join that exceeds a resource limit. */
 export const limitExceeded = (limit: keyof typeof WORDS, max: number): Refusal =>
   refuse("limit_exceeded", `Request needs more than ${max} ${WORDS[limit]}: request less at once`, {
     limit,

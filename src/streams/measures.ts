@@ -15,7 +15,7 @@ import { compilePath, invalid, type Read } from "./path.ts";
 import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
 import type { StreamRecord } from "./record.ts";
 
-/** The aggregate functions. */
+/** The names of the aggregate functions that queries support. */
 export const MEASURES = [
   "count",
   "distinct",
@@ -28,15 +28,15 @@ export const MEASURES = [
   "last",
 ] as const;
 
-/** An aggregate function. */
+/** The name of an aggregate function in a query. */
 export type MeasureOp = (typeof MEASURES)[number];
 
-/** An aggregate, as requests specify it. */
+/** One aggregate of a query, as its HTTP request specifies it. */
 export interface MeasureSpec {
   readonly op: MeasureOp;
   readonly field?: string | undefined;
   readonly as?: string | undefined;
-  /** For `percentile`: the share of values, from 0 to 100. */
+  /** For the `percentile` aggregate: which percentile to compute, from 0 to 100. */
   readonly percent?: number | undefined;
   readonly filter?: readonly Condition[] | undefined;
 }
@@ -55,7 +55,7 @@ export const MEASURES_MAX = 64;
 const RESERVED = new Set(["key", "group", "window_start_ms", "window_end_ms"]);
 const WITHOUT_FIELD: ReadonlySet<MeasureOp> = new Set(["count", "first", "last"]);
 
-/** Compiles aggregates. The default is a count. */
+/** Compiles the aggregate functions of a query. Without any, the query counts records. */
 export function compileMeasures(
   specs: readonly MeasureSpec[],
 ): Result<readonly Measure[], Refusal> {
@@ -72,7 +72,7 @@ export function compileMeasures(
       return fail(invalid(`${place}.percent`, "is required for percentile, and only there"));
     const wants = filter === undefined ? undefined : compileFilter(filter, `${place}.filter`);
     if (wants?.ok === false) return wants;
-    // Without a field, `first` and `last` return the whole value of the record.
+    // Without a field, the aggregates `first` and `last` return the whole value of the record.
     const read =
       op === "count" && field === undefined
         ? undefined
@@ -112,7 +112,7 @@ function makerOf(op: MeasureOp, hasField: boolean, percent: number): () => Accum
   }
 }
 
-/** Adds a record to every aggregate that covers it. @returns the bytes by which the state has grown. */
+/** Adds a record to every aggregate whose filter it passes. @returns the bytes by which the aggregates' state has grown. */
 export function takeAll(
   measures: readonly Measure[],
   accumulators: readonly Accumulator[],

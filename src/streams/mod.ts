@@ -18,6 +18,6 @@ export { compileQuery, QueryRun } from "./query.ts";
 export type { StreamRecord } from "./record.ts";
 export { TIME_UNITS } from "./time.ts";
 
-/** Loads the decoders at their first use, because loading the Protobuf descriptors takes a tenth of the start time. */
+/** Loads the record decoders at their first use, because loading the Protobuf descriptors takes a tenth of the node's start time. */
 export const loadDecoders = (): Promise<typeof import("./decode/make.ts")> =>
   import("./decode/make.ts");

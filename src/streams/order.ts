@@ -1,4 +1,4 @@
-// Compiles `order_by`. The order is total: booleans, numbers, texts, lists and objects, and then null and missing fields.
+// Compiles a query's `order_by`. The order is total: booleans, numbers, texts, lists and objects, and then null and missing fields.
 
 import { writeJson } from "../lib/json.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -10,13 +10,13 @@ import type { StreamRecord } from "./record.ts";
 /** Maximum number of fields in one `order_by`. */
 export const ORDER_FIELDS_MAX = 16;
 
-/** A field to order by, as requests specify it. */
+/** One field of a query's `order_by`, as the HTTP request specifies it. */
 export interface OrderField {
   readonly field: string;
   readonly desc?: boolean | undefined;
 }
 
-/** The sort key of an item: the values of its `order_by` fields. */
+/** The sort key of a record or result row: the values of its `order_by` fields. */
 export type Rank = readonly (Value | undefined)[];
 
 /** A compiled `order_by` clause. */

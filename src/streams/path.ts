@@ -1,5 +1,5 @@
-// Reads a part of a record by its path: a field of the value such as `user.name` or `tags.0`, or something else of the record
-// such as `$offset`.
+// Reads a part of a record for a query by its path: a field of the value such as `user.name` or `tags.0`, or metadata of
+// the record such as `$offset`.
 
 import { Decimal } from "../lib/decimal.ts";
 import { nearestOf } from "../lib/nearest.ts";
@@ -8,10 +8,10 @@ import { type Refusal, refuse } from "../model/errors.ts";
 import type { Fields, Value } from "./compare.ts";
 import type { StreamRecord } from "./record.ts";
 
-/** Reads one field; undefined when it is missing. */
+/** Reads one field of a record or result row; undefined when the field is missing. */
 export type Read<From = StreamRecord> = (from: From) => Value | undefined;
 
-/** Compiles a path. `parameter` is the place of the path in the request, for error messages. */
+/** Compiles a field path into a reader function. `parameter` names the path's place in the request, for error messages. */
 export type CompilePath<From = StreamRecord> = (
   path: string,
   parameter: string,
@@ -19,10 +19,10 @@ export type CompilePath<From = StreamRecord> = (
 
 /** Maximum length of a field path in characters. */
 export const PATH_CHARS_MAX = 1024;
-/** Maximum number of steps in a path. */
+/** Maximum number of dot-separated steps in a field path. */
 const PATH_STEPS_MAX = 64;
 
-/** Readers of reserved paths such as `$key`. A field of the value with such a name is addressed as `$value.$key`. */
+/** Readers of reserved field paths such as `$key`. A field with such a name in a record's value is addressed as `$value.$key`. */
 const PARTS: Readonly<Record<string, Read>> = {
   $key: (record) => record.key,
   $partition: (record) => record.partition,
@@ -36,8 +36,8 @@ const own = (fields: Fields, name: string): Value | undefined =>
   Object.hasOwn(fields, name) ? fields[name] : undefined;
 
 /**
- * Compiles a path. A field whose own name contains the dots has priority over the nested field. A number is the position of
- * an item in a list.
+ * Compiles a field path such as `user.name` into a reader function. A field whose own name contains the dots has priority
+ * over the nested field. A number is the position of an item in a list.
  */
 export function compilePath(path: string, parameter: string): Result<Read, Refusal> {
   if (path === "" || path.length > PATH_CHARS_MAX)
@@ -62,8 +62,8 @@ const unknownPart = (path: string, part: string): string =>
   `begins with $ and must be one of ${Object.keys(PARTS).join(", ")}; the nearest is ${nearestOf(part, Object.keys(PARTS))}. The field ${path} of the value is $value.${path}`;
 
 /**
- * Follows the steps into objects and lists. Without a position, a step into a list leads into all of its items, and the result
- * is a list. @param name All steps, which can also be the name of one field.
+ * Follows the steps of a field path into objects and lists. A step into a list that is not an index applies to all items, and the result is a list.
+ * @param name The whole path, which can also be the name of one field.
  */
 function walk(from: Value | undefined, steps: readonly string[], name: string): Value | undefined {
   if (isFields(from) && Object.hasOwn(from, name)) return from[name];
@@ -77,7 +77,7 @@ function walk(from: Value | undefined, steps: readonly string[], name: string): 
   return place;
 }
 
-/** The values at a path in all items of a list; undefined when no item has it. */
+/** The values at a field path in all items of a list; undefined when no item has the field. */
 function ofAll(items: readonly Value[], steps: readonly string[]): Value | undefined {
   const name = steps.join(".");
   const found = items.flatMap((item) => walk(item, steps, name) ?? []);
@@ -90,7 +90,7 @@ const isFields = (value: Value | undefined): value is Fields =>
   !Array.isArray(value) &&
   !(value instanceof Decimal);
 
-/** Compiles several paths. */
+/** Compiles several field paths into reader functions. */
 export function compilePaths(
   paths: readonly string[],
   parameter: string,
@@ -108,7 +108,7 @@ export function compilePaths(
 export const invalid = (parameter: string, rule: string): Refusal =>
   refuse("invalid_parameter", `Parameter ${parameter} is not valid: it ${rule}`, { parameter });
 
-/** Sets a field with any name: `__proto__` must become an ordinary field, too. */
+/** Sets a field of a row, whatever its name: `__proto__` must become an ordinary field, too. */
 export function setField(fields: Record<string, Value>, name: string, value: Value): void {
   if (name === "__proto__") {
     Object.defineProperty(fields, name, {

@@ -1,4 +1,4 @@
-// Compiles conditions into one function. A condition on a missing field is false, even for `ne`. Only `exists: false` and
+// Compiles a query's filter conditions into one function. A condition on a missing field is false, even for `ne`. Only `exists: false` and
 // `not` match missing fields.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -24,7 +24,7 @@ export const OPERATORS = [
 
 type Operator = (typeof OPERATORS)[number];
 
-/** Other names of operators. */
+/** Alternative names of the operators in filter conditions. */
 export const OPERATOR_ALIASES = {
   lte: "le",
   gte: "ge",
@@ -36,7 +36,7 @@ export const OPERATOR_ALIASES = {
   ">=": "ge",
 } as const satisfies Readonly<Record<string, Operator>>;
 
-/** A condition, as requests specify it: a test of one field, or a combination of other conditions. */
+/** A filter condition, as a query's request specifies it: a test of one field, or a combination of other conditions. */
 export interface Condition {
   readonly field?: string | undefined;
   readonly op?: Operator | keyof typeof OPERATOR_ALIASES | undefined;
@@ -47,9 +47,9 @@ export interface Condition {
   readonly not?: Condition | undefined;
 }
 
-/** Maximum number of conditions in one list, including nested ones. */
+/** Maximum number of filter conditions in one list, including nested conditions. */
 export const CONDITIONS_MAX = 256;
-/** Maximum number of values of one `in`. */
+/** Maximum number of values in the list of one `in` filter condition. */
 export const IN_VALUES_MAX = 10_000;
 const NESTING_MAX = 16;
 
@@ -215,7 +215,7 @@ function compileIn(values: readonly Value[]): Test {
   return (found) => byMark.get(markOf(found))?.some((value) => equals(found, value)) ?? false;
 }
 
-/** Whether a text contains another one, or a list contains a value. */
+/** The `contains` filter operator: whether a text contains another text, or a list contains a value. */
 function contains(found: Value, wanted: Value): boolean {
   if (typeof found === "string") return typeof wanted === "string" && found.includes(wanted);
   return Array.isArray(found) && found.some((member) => equals(member, wanted));

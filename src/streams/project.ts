@@ -1,4 +1,4 @@
-// Compiles a list of fields into a function that converts a record into a row.
+// Compiles a query's projection, a list of fields, into a function that converts a record into a result row.
 
 import { type Result, succeed } from "../lib/result.ts";
 import type { Refusal } from "../model/errors.ts";
@@ -9,7 +9,7 @@ import type { StreamRecord } from "./record.ts";
 /** Maximum number of fields in one projection. */
 export const FIELDS_MAX = 256;
 
-/** Converts a record into a row. */
+/** A compiled projection: converts a record into a result row of a query. */
 export type Project = (record: StreamRecord) => Fields;
 
 /**

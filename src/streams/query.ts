@@ -20,7 +20,7 @@ import { Top } from "./top.ts";
 import { compileUnnest, type Unnest } from "./unnest.ts";
 import type { WindowSpec } from "./window.ts";
 
-/** A query without its source, as requests specify it. */
+/** A query without its input topic, as its HTTP request specifies it. */
 export interface QuerySpec {
   readonly unnest?: string | undefined;
   readonly filter?: readonly Condition[] | undefined;
@@ -35,19 +35,19 @@ export interface QuerySpec {
     | undefined;
 }
 
-/** A compiled query. */
+/** The compiled plan of a query over a topic. */
 export interface QueryPlan {
   readonly unnest: Unnest | undefined;
   readonly wants: Predicate;
   readonly project: Project;
-  /** The sort order of the rows; undefined when they are in the order of the records. */
+  /** The sort order of the query's rows; undefined when they stay in the order of the records. */
   readonly order: Order | undefined;
   readonly rowsMax: number;
-  /** Groups and measures; undefined when the query does not aggregate. */
+  /** The query's grouping and aggregate functions; undefined when the query does not aggregate. */
   readonly aggregation: Aggregation | undefined;
 }
 
-/** Compiles a query. */
+/** Validates the definition of a query, and compiles it into a plan. */
 export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
   const {
     left_fields: fields = [],
@@ -86,7 +86,7 @@ export interface QueryOutput {
   aggregate(row: AggregateRow): void;
 }
 
-/** A row that is buffered for sorting until all records were read. */
+/** A result row that a query buffers for sorting until all records were read. */
 interface RankedRow {
   readonly row: Fields;
   readonly rank: Rank;
@@ -94,13 +94,13 @@ interface RankedRow {
   readonly bytes: number;
 }
 
-/** Maximum number of list items into which `unnest` may split one record. They take some milliseconds, without a pause. */
+/** Maximum number of list items into which `unnest` may split one record. That many take a few milliseconds, without a pause. */
 const ITEMS_MAX = 10_000;
 
 /** Approximate bytes of a row that is buffered for sorting, besides its fields. */
 const ROW_BYTES = 300;
 
-/** A running query. */
+/** The state of a running query: takes records one by one, and produces rows and aggregates. */
 export class QueryRun {
   readonly #plan: QueryPlan;
   readonly #limits: StreamLimits;
@@ -109,10 +109,10 @@ export class QueryRun {
   readonly #ranked: Top<RankedRow> | undefined;
   #rankedBytes = 0;
   #rowsMax: number;
-  /** Number of records that passed the filter. With `unnest`, each item counts as one. */
+  /** Number of records that passed the query's filter. With `unnest`, each list item counts as one record. */
   matched = 0;
   rows = 0;
-  /** Matching records beyond `emit_rows`, when the query continues for its aggregates or its order. */
+  /** Number of matching records beyond the row limit `emit_rows`, counted when the query reads on to aggregate or sort. */
   rowsLeftOut = 0;
 
   constructor(plan: QueryPlan, limits: StreamLimits, output: QueryOutput) {
@@ -139,12 +139,12 @@ export class QueryRun {
     return !this.readsAll && this.#plan.rowsMax > 0 && this.rows >= this.#rowsMax;
   }
 
-  /** Stops returning rows, because the reply is large enough. */
+  /** Makes the query return no more rows, because the reply is large enough. */
   shut(): void {
     this.#rowsMax = Math.min(this.#rowsMax, this.rows);
   }
 
-  /** Adds a record. @returns the refusal when a limit is exceeded. */
+  /** Feeds a record to the query. @returns a refusal when a limit is exceeded. */
   take(record: StreamRecord): Refusal | undefined {
     const { unnest } = this.#plan;
     if (unnest === undefined) return this.#takeOne(record);
@@ -160,8 +160,8 @@ export class QueryRun {
   }
 
   /**
-   * Passes ordered rows and aggregates to the output, once all records were added. It yields after each step, so that the
-   * caller can let other work run.
+   * Passes a query's sorted rows and its aggregates to the output, once all records were added. Yields after each step, so
+   * that the caller can let other work run.
    */
   *finish(): Generator<undefined> {
     for (const ranked of this.#ranked?.drain() ?? []) {
@@ -174,13 +174,13 @@ export class QueryRun {
     }
   }
 
-  /** Warnings for the client about the timestamps of the records. */
+  /** Warnings for the client about the timestamps of the queried records. */
   get warnings(): readonly string[] {
     const warning = this.#plan.aggregation?.window?.times.warning;
     return warning === undefined ? [] : [warning];
   }
 
-  /** Numbers for the `stats` of the reply. */
+  /** The counters for the `stats` field of the query's reply. */
   get counts(): {
     readonly groups: number;
     readonly late: number;
@@ -205,8 +205,8 @@ export class QueryRun {
   }
 
   #emit(row: Fields): void {
-    // One stored record can contain several objects. If nothing else is computed, all of them are returned, so there may be a
-    // few more rows than requested.
+    // One stored record can contain several objects. A query that neither aggregates nor sorts returns all of them, so
+    // there may be a few more rows than requested.
     if (this.rows < this.#rowsMax || !this.readsAll) {
       this.rows += 1;
       this.#output.row(row);

@@ -1,26 +1,26 @@
-// What queries and joins see of a record.
+// Defines a decoded record as queries and joins see it, and estimates the memory of its values.
 
 import type { Fields, Value } from "./compare.ts";
 
-/** A decoded record with its place in the topic. It is valid only until the caller passes the next one. */
+/** A decoded record with its partition and offset. It is valid only until the caller passes the next record to the query. */
 export interface StreamRecord {
-  /** The decoded value. A query with `unnest` changes it for each item. */
+  /** The record's decoded value. A query with `unnest` replaces it for each list item. */
   value: Fields;
-  /** The key as text; null when the record has none. */
+  /** The record's key as text; null when the record has no key. */
   readonly key: Value;
   readonly headers: Fields;
   readonly partition: number;
   readonly offset: number;
-  /** Time of the append in milliseconds. */
+  /** Unix time in milliseconds at which the record was appended. */
   readonly timeMs: number;
 }
 
-/** Approximate memory of a text, an object or list, and each of its members: measured with 20,000 records. */
+/** Approximate bytes of a decoded text, of an object or list, and of each of its members: measured with 20,000 records. */
 const TEXT_BYTES = 24;
 const OBJECT_BYTES = 64;
 const MEMBER_BYTES = 16;
 
-/** Approximate memory of a value in bytes. */
+/** Approximate bytes of memory that a decoded value takes. */
 export function memoryOf(value: Value | undefined): number {
   if (typeof value === "string") return TEXT_BYTES + 2 * value.length;
   if (typeof value !== "object" || value === null) return 0;

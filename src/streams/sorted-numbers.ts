@@ -1,10 +1,10 @@
-// Numbers in ascending order, of which any can be found by its position. They are in many short lists, so that an insertion moves
-// only a few of them.
+// A sorted collection of numbers with access by rank, for percentiles. The numbers are kept in many short lists, so that
+// an insertion moves only a few of them.
 
 import type { Numeric } from "../lib/decimal.ts";
 import { compareNumbers } from "./compare.ts";
 
-/** Maximum length of one sorted sublist; a longer one is split. */
+/** Maximum length of one sublist in a sorted collection of numbers; a longer sublist is split. */
 const LIST_ITEMS_MAX = 1024;
 
 /** A sorted collection of numbers, which may contain duplicates. */
@@ -12,7 +12,7 @@ export class SortedNumbers {
   readonly #lists: Numeric[][] = [];
   size = 0;
 
-  /** Adds a number. */
+  /** Inserts a number into the sorted collection. */
   add(number: Numeric): void {
     this.size += 1;
     const at = positionOf(
@@ -33,14 +33,14 @@ export class SortedNumbers {
     this.#lists.splice(this.#lists.indexOf(list) + 1, 0, list.splice(LIST_ITEMS_MAX / 2));
   }
 
-  /** Moves the numbers of the smaller collection to the other one, and returns it. */
+  /** Merges two sorted collections: moves the numbers of the smaller into the larger, and returns the larger. */
   static merged(one: SortedNumbers, other: SortedNumbers): SortedNumbers {
     const [fewer, more] = one.size < other.size ? [one, other] : [other, one];
     for (const list of fewer.#lists) for (const number of list) more.add(number);
     return more;
   }
 
-  /** The number at a position, from 0; undefined past the end. */
+  /** The number at a position in sort order, counted from 0; undefined past the end. */
   at(position: number): Numeric | undefined {
     let left = position;
     for (const list of this.#lists) {

@@ -1,12 +1,12 @@
 // Reads a time from a text in one of the formats that logs, databases and HTTP use. Without a time zone it is UTC.
 
-/** 2024-05-01T10:00:00.123Z, and the variants with a space that databases write: 2024-05-01 10:00:00+00. */
+/** Matches ISO 8601 times like 2024-05-01T10:00:00.123Z, and the variants with a space that databases write: 2024-05-01 10:00:00+00. */
 const ISO =
   /^(?<year>\d{4})-(?<month>\d{2})-(?<day>\d{2})(?:[Tt ](?<hour>\d{2}):(?<minute>\d{2})(?::(?<second>\d{2})(?:[.,](?<fraction>\d{1,9}))?)? ?(?<zone>[Zz]|UTC|GMT|[+-]\d{2}(?::?\d{2})?)?)?$/;
 /** The basic format of ISO 8601, such as 20240501T100000Z. */
 const BASIC =
   /^(?<year>\d{4})(?<month>\d{2})(?<day>\d{2})T(?<hour>\d{2})(?<minute>\d{2})(?:(?<second>\d{2})(?:[.,](?<fraction>\d{1,9}))?)?(?<zone>Z|[+-]\d{2}(?::?\d{2})?)?$/;
-/** Wed, 01 May 2024 10:00:00 +0000, of RFC 2822 and HTTP. */
+/** The time format of RFC 2822 and HTTP, such as Wed, 01 May 2024 10:00:00 +0000. */
 const MAIL =
   /^(?:[A-Z][a-z]{2}, ?)?(?<day>\d{1,2}) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) (?<hour>\d{2}):(?<minute>\d{2})(?::(?<second>\d{2}))? (?<zone>GMT|UTC?|Z|[+-]\d{4})$/;
 /** The time format of web server logs, such as 01/May/2024:10:00:00 +0000. */
@@ -39,7 +39,7 @@ function zoneMs(zone: string | undefined): number | undefined {
   return (zone[0] === "-" ? -1 : 1) * (hours * 60 + minutes) * 60_000;
 }
 
-/** The time in a text, in milliseconds since 1970; undefined when there is none. Fractions of a millisecond are dropped. */
+/** Parses a timestamp string into Unix milliseconds; undefined when the text is not a time. Fractions of a millisecond are dropped. */
 export function timeInText(text: string): number | undefined {
   // Most strings are not timestamps, so a cheap check rejects them before the regular expression runs.
   if (text.length > CHARS_MAX || !/^(?:\d|[A-Z][a-z]{2},)/.test(text)) return undefined;

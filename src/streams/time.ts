@@ -1,4 +1,4 @@
-// Reads the time of a record in milliseconds, and writes times as ISO 8601. It never reads the clock.
+// Reads the timestamp of a record for queries, in milliseconds, and formats times as ISO 8601. This file never reads the clock.
 
 import { Decimal, type Numeric } from "../lib/decimal.ts";
 import { type Result, succeed } from "../lib/result.ts";
@@ -17,7 +17,7 @@ export type TimeUnit = (typeof TIME_UNITS)[number];
 /** The largest time in milliseconds: the range of dates in ECMAScript. */
 export const TIME_MS_MAX = 8_640_000_000_000_000;
 
-/** The time in a field, in whole milliseconds; undefined when the field has no valid time. */
+/** Converts a record's field to a Unix time in whole milliseconds; undefined when the field has no valid time. */
 export function timeOf(value: Value | undefined, unit: TimeUnit = "ms"): number | undefined {
   if (value === undefined) return undefined;
   const number = numberOf(value);
@@ -35,7 +35,7 @@ function inMs(number: Numeric, unit: TimeUnit): number {
   const value = number instanceof Decimal ? number.double : number;
   switch (unit) {
     case "s":
-      // Rounding to microseconds first: 1.001 * 1000 is less than 1001.
+      // Round to microseconds before truncating to milliseconds: in floating point, 1.001 * 1000 is less than 1001.
       return Math.floor(Math.round(value * 1e6) / 1000);
     case "ms":
       return Math.floor(value);
@@ -46,7 +46,7 @@ function inMs(number: Numeric, unit: TimeUnit): number {
   }
 }
 
-/** The field with the time of records, as requests specify it. */
+/** The field that holds the event time of records, as a query's request specifies it. */
 export interface TimeSpec {
   readonly field: string | undefined;
   readonly unit: TimeUnit | undefined;
@@ -55,7 +55,7 @@ export interface TimeSpec {
   readonly unitParameter: string;
 }
 
-/** Reads the times of the records of one request. Without a field it is the time of the append. */
+/** Reads the event times of the records of one query. If the request names no time field, the append time is used. */
 export class Times {
   readonly #spec: TimeSpec;
   readonly #read: Read | undefined;
@@ -68,7 +68,7 @@ export class Times {
     this.#read = read;
   }
 
-  /** Compiles the path of the field. */
+  /** Creates the reader of event times by compiling the path of the time field. */
   static compile(spec: TimeSpec): Result<Times, Refusal> {
     const { field, fieldParameter } = spec;
     if (field === undefined) return succeed(new Times(spec, undefined));
@@ -76,7 +76,7 @@ export class Times {
     return read.ok ? succeed(new Times(spec, read.value)) : read;
   }
 
-  /** The time of a record in milliseconds; undefined when its field has none. */
+  /** The event time of a record in milliseconds; undefined when its time field has no valid time. */
   of(record: StreamRecord): number | undefined {
     if (this.#read === undefined) return record.timeMs;
     const value = this.#read(record);

@@ -3,13 +3,13 @@
 /** Number of items taken from the heap before the generator yields to other work: some ten microseconds. */
 const STEPS_PER_YIELD = 256;
 
-/** Keeps the `max` items that sort first. */
+/** A top-k heap: keeps the `max` items that sort first. */
 export class Top<Item> {
   readonly #max: number;
   readonly #compare: (a: Item, b: Item) => number;
   readonly #heap: Item[] = [];
 
-  /** @param compare A total order: no two different items are equal. */
+  /** @param compare The sort order of the top-k heap. It must be total: no two different items are equal. */
   constructor(max: number, compare: (a: Item, b: Item) => number) {
     this.#max = max;
     this.#compare = compare;
@@ -29,7 +29,7 @@ export class Top<Item> {
     return last;
   }
 
-  /** Removes and returns all items in order. It sometimes yields undefined, so that the caller can let other work run. */
+  /** Empties the top-k heap, and yields its items in sort order. Sometimes yields undefined, so that the caller can let other work run. */
   *drain(): Generator<Item | undefined> {
     const items: Item[] = [];
     for (;;) {
@@ -61,7 +61,7 @@ export class Top<Item> {
     heap[at] = item;
   }
 
-  /** Sifts the root down the heap while one of its children sorts after it. */
+  /** Sifts the heap's root down while one of its children sorts after it. */
   #sink(): void {
     const heap = this.#heap;
     const item = heap[0] as Item;

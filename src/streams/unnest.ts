@@ -1,4 +1,4 @@
-// Splits a record into one for each item of a list.
+// The `unnest` step of a query: splits a record into one record per item of a list field.
 
 import { Decimal } from "../lib/decimal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -9,7 +9,7 @@ import { compilePath, invalid, type Read } from "./path.ts";
 /** Yields one copy of a record's value per item of a list field, with that item in place of the list. */
 export type Unnest = (value: Fields) => Iterable<Fields>;
 
-/** Compiles the path of a list. A record without this list, or with an empty one, has no items. */
+/** Compiles `unnest` for the path of a list field. A record without this list, or with an empty list, yields no items. */
 export function compileUnnest(path: string, parameter: string): Result<Unnest, Refusal> {
   if (path.startsWith("$")) return fail(invalid(parameter, "must name a field of the value"));
   const read = compilePath(path, parameter);
@@ -23,10 +23,10 @@ function* itemsOf(value: Fields, path: string, read: Read): Generator<Fields> {
   for (const item of items) yield replaced(value, steps, item);
 }
 
-/** Placeholder metadata of a record. A path into the record's value never reads it. */
+/** Placeholder record metadata for `unnest`. A field path into the record's value never reads the metadata. */
 const NOWHERE = { key: null, headers: {}, partition: 0, offset: 0, timeMs: 0 };
 
-/** Copies the objects on the way to a field, and replaces the field. */
+/** Returns a copy of a record's value in which the field at a path is replaced. Copies only the objects along the path. */
 function replaced(fields: Fields, [step = "", ...rest]: readonly string[], item: Value): Fields {
   const inner = fields[step];
   const isObject = typeof inner === "object" && inner !== null && !(inner instanceof Decimal);

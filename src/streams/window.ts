@@ -1,4 +1,5 @@
-// Assigns times to windows. Tumbling and hopping windows are aligned to the epoch; they include their start and exclude
+// Assigns the times of records to a query's time windows. Tumbling and hopping windows are aligned to the epoch; they
+// include their start and exclude
 // their end. A session ends when there is no record for longer than `gap_ms`.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -6,7 +7,7 @@ import type { Refusal } from "../model/errors.ts";
 import { invalid } from "./path.ts";
 import { TIME_MS_MAX, Times, type TimeUnit } from "./time.ts";
 
-/** A window, as requests specify it. */
+/** The time window of a query, as its HTTP request specifies it. */
 export interface WindowSpec {
   readonly type: "tumbling" | "hopping" | "session";
   readonly size_ms?: number | undefined;
@@ -17,24 +18,24 @@ export interface WindowSpec {
   readonly allowed_lateness_ms?: number | undefined;
 }
 
-/** A compiled window. `latenessMs` undefined: no record is too late. */
+/** The compiled time window of a query. If `latenessMs` is undefined, no record is too late. */
 export interface Window {
   readonly kind: "aligned" | "session";
   readonly sizeMs: number;
-  /** Time between the starts of two aligned windows: `sizeMs` when they do not overlap. */
+  /** Milliseconds between the starts of two tumbling or hopping windows; equal to `sizeMs` for tumbling windows. */
   readonly hopMs: number;
   readonly times: Times;
   readonly latenessMs: number | undefined;
 }
 
-/** Maximum number of windows for one record: each needs its own state. */
+/** Maximum number of time windows that one record may belong to: each window needs its own state. */
 export const WINDOWS_PER_RECORD_MAX = 1000;
 
 const isLength = (ms: number | undefined): ms is number =>
   ms !== undefined && Number.isSafeInteger(ms) && ms >= 1 && ms <= TIME_MS_MAX;
 const LENGTH_RULE = `must be a whole number of milliseconds from 1 to ${TIME_MS_MAX}`;
 
-/** Compiles a window. */
+/** Validates and compiles the time window of a query. */
 export function compileWindow(spec: WindowSpec): Result<Window, Refusal> {
   const { field, unit, allowed_lateness_ms: latenessMs } = spec;
   const times = Times.compile({
@@ -60,9 +61,7 @@ export function compileWindow(spec: WindowSpec): Result<Window, Refusal> {
   return succeed({ kind: "aligned", sizeMs: spec.size_ms, hopMs: spec.hop_ms, ...shared });
 }
 
-/**
- * The start of the first aligned window that contains a time. Further windows start every `hopMs`, up to the time itself.
- */
+/** The start of the first tumbling or hopping window that contains a time. Further windows start every `hopMs`, up to that time. */
 export function firstStart({ sizeMs, hopMs }: Window, timeMs: number): number {
   return (Math.floor((timeMs - sizeMs) / hopMs) + 1) * hopMs;
 }

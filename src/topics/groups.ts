@@ -13,14 +13,14 @@ import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 24;
 const NO_GROUP: Uint8Array = new Uint8Array(0);
-/** A partition number that sorts after all real ones, for seeking past a group. */
+/** A partition number that sorts after all real ones, for seeking past a consumer group. */
 const BEHIND_ALL = 1 << 16;
 
-/** The offset that a group has committed in one partition. */
+/** The offset that a consumer group has committed in one partition. */
 export interface GroupOffset {
   readonly group: string;
   readonly partition: number;
-  /** The group's committed offset; -1: none, after a reset to the first record. */
+  /** The consumer group's committed offset; -1 if it has none, after a reset to the first record. */
   readonly committedOffset: number;
 }
 
@@ -30,20 +30,20 @@ interface GroupSlot {
   readonly partition: number;
   readonly committedOffset: number;
   readonly hour: number;
-  /** Number of the group's commits in this partition that this node has applied since startup. */
+  /** Number of the consumer group's commits in this partition that this node has applied since startup. */
   readonly commits: number;
 }
 
-/** All groups of all topics. */
+/** The in-memory table of the committed offsets of all consumer groups in all topics. */
 export class GroupTable {
   readonly #tuning: TopicsTuning;
   readonly #arena: SlotArena;
   readonly #topics = new Map<number, OrderedAddresses>();
-  /** Bytes of memory of all ordered lists of groups. */
+  /** Bytes of memory used by the topics' sorted lists of consumer groups. */
   readonly #order = { bytes: 0 };
   /** Consumer groups of deleted topics, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<number>[] = [];
-  /** State-hash scans in progress. Each must see the groups as they were when it began. */
+  /** State-hash scans in progress. Each must see the consumer groups as they were when it began. */
   readonly #walks = new Set<GroupWalk>();
   #size = 0;
   #wanted = NO_GROUP;
@@ -55,27 +55,27 @@ export class GroupTable {
     this.#arena = new SlotArena({ pageBytes: groupPageBytes, sharedSlotBytesMax: groupPageBytes });
   }
 
-  /** Number of groups, counted once per partition. */
+  /** Number of consumer groups, counted once per partition. */
   get size(): number {
     return this.#size;
   }
 
-  /** Bytes of memory that the groups take, including free space. */
+  /** Bytes of memory that the table of consumer groups takes, including free space. */
   get memoryBytes(): number {
     return this.#arena.pageBytes + this.#order.bytes;
   }
 
-  /** Number of groups of one topic, counted once per partition. */
+  /** Number of consumer groups of one topic, counted once per partition. */
   sizeOf(topicId: number): number {
     return this.#topics.get(topicId)?.size ?? 0;
   }
 
-  /** Whether the partition has the group, which may have committed no offset. */
+  /** Whether a consumer group exists in a partition, even without a committed offset. */
   has(topicId: number, partition: number, group: Uint8Array): boolean {
     return this.#find(this.#topics.get(topicId), partition, group) >= 0;
   }
 
-  /** The group's committed offset; -1 if it has none. */
+  /** A consumer group's committed offset in a partition; -1 if it has none. */
   get(topicId: number, partition: number, group: Uint8Array): number {
     const address = this.#find(this.#topics.get(topicId), partition, group);
     if (address < 0) return -1;
@@ -83,7 +83,7 @@ export class GroupTable {
     return this.#arena.view.getFloat64(this.#arena.at + 8, true);
   }
 
-  /** Hour of the group's last commit; 0 if it is not known. */
+  /** The hour of a consumer group's last commit in a partition; 0 if it is not known. */
   hourOf(topicId: number, partition: number, group: Uint8Array): number {
     const address = this.#find(this.#topics.get(topicId), partition, group);
     if (address < 0) return 0;
@@ -92,7 +92,7 @@ export class GroupTable {
   }
 
   /**
-   * Commits an offset of a group. A lower offset than the committed one changes nothing.
+   * Commits an offset of a consumer group. A lower offset than the committed one changes nothing.
    * @param hour Time of the commit, from `hourOf`; 0: not known.
    */
   commit(
@@ -128,7 +128,7 @@ export class GroupTable {
     this.sweep(this.#tuning.groupsSweptPerChange);
   }
 
-  /** Sets the hour of a group's last commit. */
+  /** Sets the hour of a consumer group's last commit in a partition. */
   setHour(topicId: number, partition: number, group: Uint8Array, hour: number): void {
     const address = this.#find(this.#topics.get(topicId), partition, group);
     if (address < 0) return;
@@ -136,7 +136,7 @@ export class GroupTable {
     this.#arena.view.setUint32(this.#arena.at + 16, hour, true);
   }
 
-  /** Deletes a group in one partition. */
+  /** Deletes a consumer group's state in one partition. */
   remove(topicId: number, partition: number, group: Uint8Array): void {
     const topic = this.#topics.get(topicId);
     const address = this.#find(topic, partition, group);
@@ -149,7 +149,7 @@ export class GroupTable {
     this.sweep(this.#tuning.groupsSweptPerChange);
   }
 
-  /** Deletes all groups of a topic. Their memory is freed by later changes, and by `sweep`. */
+  /** Deletes all consumer groups of a topic. Their memory is freed by later changes, and by `sweep`. */
   forget(topicId: number): void {
     const topic = this.#topics.get(topicId);
     if (topic === undefined) return;
@@ -160,7 +160,7 @@ export class GroupTable {
 
   /** Frees memory left by deleted topics and consumer groups. Handles at most `max` groups. */
   sweep(max: number): void {
-    // A state-hash scan in progress may still have to read the groups of a deleted topic.
+    // Free nothing yet: a state-hash scan in progress may still have to read the consumer groups of a deleted topic.
     if (this.#walks.size > 0) return;
     for (let left = max; left > 0; left--) {
       const [topic] = this.#forgotten;
@@ -176,7 +176,7 @@ export class GroupTable {
     }
   }
 
-  /** Moves a group out of a memory page that is mostly empty, so that the page can be freed. */
+  /** Moves a consumer group's slot out of a memory page that is mostly empty, so that the page can be freed. */
   #move(from: number): void {
     this.#arena.seek(from);
     const { bytes, view, at } = this.#arena;
@@ -192,8 +192,8 @@ export class GroupTable {
   }
 
   /**
-   * The groups of a topic, sorted by name and partition; with `after`, only those whose name sorts after it. Nothing may
-   * change during the iteration.
+   * Iterates over the consumer groups of a topic, sorted by name and partition; with `after`, only those whose name sorts
+   * after it. No group may change during the iteration.
    */
   *of(topicId: number, after?: Uint8Array): Iterable<GroupOffset> {
     for (const { name, partition, committedOffset } of this.slots(topicId, after))
@@ -234,7 +234,7 @@ export class GroupTable {
   readonly #compareWanted = (address: number): number =>
     this.#compare(address, this.#wanted, this.#wantedPartition);
 
-  /** Compares the group at an address with another: first the names, byte by byte, then the partitions. */
+  /** Compares the consumer group stored at `address` with the given one: first the names, byte by byte, then the partitions. */
   #compare(address: number, group: Uint8Array, partition: number): number {
     this.#arena.seek(address);
     const { bytes, view, at } = this.#arena;
@@ -250,7 +250,7 @@ export class GroupTable {
 
   // -- hashing of committed offsets, for comparing the state of nodes
 
-  /** Begins to add up the hashes of all groups as they are now. */
+  /** Begins to add the hashes of all consumer groups, as they are now, to the state hash. */
   walk(sum: PrintSum): GroupWalk {
     const topics = [...this.#topics].sort(([one], [other]) => one - other);
     const walk: GroupWalk = new GroupWalk(
@@ -263,7 +263,7 @@ export class GroupTable {
     return walk;
   }
 
-  /** Tells all state-hash scans that a group is about to change, or to be created (`address` -1). */
+  /** Tells all state-hash scans that a consumer group is about to change, or to be created (`address` -1). */
   #notifyScans(topicId: number, partition: number, group: Uint8Array, address: number): void {
     for (const walk of this.#walks)
       walk.beforeChange(
@@ -275,14 +275,14 @@ export class GroupTable {
   }
 }
 
-/** Returns the slots of a topic, beginning at a name and a partition. */
+/** Returns the stored consumer groups of a topic in sorted order, beginning at a group name and a partition. */
 type SlotsFrom = (
   topic: OrderedAddresses,
   name: Uint8Array,
   partition: number,
 ) => Iterable<GroupSlot>;
 
-/** Adds up the hashes of all groups as they were at one moment, in steps, while the groups go on changing. */
+/** Adds up the hashes of all consumer groups as they were at one moment, in steps, while the groups go on changing. */
 export class GroupWalk {
   readonly #sum: PrintSum;
   readonly #topics: [number, OrderedAddresses][];
@@ -290,10 +290,10 @@ export class GroupWalk {
   readonly #moment = new Moment();
   readonly #numbers = new Uint8Array(24);
   readonly #view = viewOf(this.#numbers);
-  /** The group and partition at which the next step of the scan begins. */
+  /** The consumer group and partition at which the next step of the state-hash scan begins. */
   #name = NO_GROUP;
   #partition = 0;
-  /** Stops tracking group changes for the state hash. Must be called once, even if hashing was not completed. */
+  /** Stops tracking consumer group changes for the state hash. Must be called once, even if hashing was not completed. */
   readonly end: () => void;
 
   constructor(
@@ -308,7 +308,7 @@ export class GroupWalk {
     this.end = end;
   }
 
-  /** Hashes at most `max` groups. Returns the unused part of `max`: 0 means that there may be more groups. */
+  /** Hashes at most `max` consumer groups. Returns the unused part of `max`: 0 means that there may be more groups. */
   step(max: number): number {
     let left = max;
     for (let topic = this.#topics[0]; topic !== undefined; topic = this.#topics[0]) {
@@ -334,7 +334,7 @@ export class GroupWalk {
     return left;
   }
 
-  /** @param committedOffset Undefined: the group is about to be created. */
+  /** Called before a consumer group changes. @param committedOffset Its old offset; undefined if the group is about to be created. */
   beforeChange(
     topicId: number,
     partition: number,
@@ -354,6 +354,6 @@ export class GroupWalk {
   }
 }
 
-/** A sort key that orders by group name, then by partition. No name contains the character 0. */
+/** A sort key that orders by consumer group name, then by partition. No name contains the character 0. */
 const orderOf = (group: Uint8Array, partition: number): string =>
   `${decodeLatin1(group)}\0${String.fromCharCode(partition)}`;

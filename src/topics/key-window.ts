@@ -14,7 +14,7 @@ import type { TopicsTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 44;
 
-/** A cursor over idempotency keys: the number of keys ever added before it, and its address. Both are 0 initially. */
+/** A cursor over idempotency keys: the number of keys ever added before its position, and its memory address. Both are 0 initially. */
 export interface KeyCursor {
   number: number;
   address: number;
@@ -23,25 +23,26 @@ export interface KeyCursor {
 interface Page {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Bytes of the page that are in use. */
+  /** Bytes in use in this memory page of idempotency keys. */
   end: number;
 }
 
 /**
- * A window of idempotency keys, each with the outcome of its request. `timestampMs` of an outcome is its tag, by which keys
- * expire: the append time for applied keys, the Raft index for keys that the leader has not committed yet.
+ * A sliding window of idempotency keys, each with the outcome of its request. Keys expire by a tag, stored in the
+ * outcome's `timestampMs`: the append time for applied keys, the Raft index for keys that the leader has not committed
+ * yet.
  */
 export class KeyWindow {
   readonly #pageBytes: number;
   #pages: Page[] = [];
-  /** Address of the first byte of `#pages[0]`. */
+  /** The address of the first byte of the oldest memory page of idempotency keys. */
   #base = 0;
   #head = 0;
   #tail = 0;
   readonly #table = new AddressTable();
   /** Number of idempotency keys per scope. A scope is usually a topic. */
   readonly #scopes = new Map<number, number>();
-  /** Number of idempotency keys that were ever dropped. */
+  /** Number of idempotency keys that were ever evicted from the window. */
   #dropped = 0;
 
   constructor({ keyPageBytes }: Pick<TopicsTuning, "keyPageBytes">) {
@@ -63,7 +64,7 @@ export class KeyWindow {
     return this.#scopes.get(topicId) ?? 0;
   }
 
-  /** Bytes of memory that the keys take, including free space. */
+  /** Bytes of memory that the idempotency keys take, including free space. */
   get memoryBytes(): number {
     return this.#pages.length * this.#pageBytes + this.#table.bytes;
   }
@@ -85,10 +86,10 @@ export class KeyWindow {
   }
 
   /**
-   * Finds a key. If it exists, returns true and fills `into` with its oldest outcome. A topic can have a key once for each
-   * partition.
-   * @param partition -1: any.
-   * @param afterTag Ignores outcomes up to this tag.
+   * Looks up an idempotency key. If it exists, returns true and fills `into` with its oldest outcome. A topic can have the
+   * same key once for each partition.
+   * @param partition -1 for any partition.
+   * @param afterTag Ignores outcomes whose tag (append time or Raft index) is at most this.
    */
   find(
     topicId: number,
@@ -128,7 +129,7 @@ export class KeyWindow {
     into.detail = bytes.subarray(detailStart, detailStart + view.getUint32(at + 40, true));
   }
 
-  /** Adds a key as the newest. The window must not have it already for the same partition. */
+  /** Adds an idempotency key as the newest. The window must not have the key already for the same partition. */
   add(key: Uint8Array, outcome: Remembered): void {
     const { detail } = outcome;
     const address = this.#reserve(align8(FIXED_BYTES + key.length + detail.length));
@@ -177,8 +178,8 @@ export class KeyWindow {
   }
 
   /**
-   * The slots of all present keys, oldest first, as bytes that are equal on all nodes and in all versions. The window may
-   * change during the iteration.
+   * All stored idempotency keys with their outcomes, oldest first, as bytes that are equal on all nodes and in all
+   * versions. The window may change during the iteration.
    */
   slots(): Iterable<Uint8Array> {
     return this.#slotsOf(this.#pages.slice(), this.#head - this.#base, this.size);
@@ -194,7 +195,7 @@ export class KeyWindow {
       }
       const { bytes, view } = pages[place] as Page;
       const length = this.#size(view, at);
-      // The stored hash depends on a secret of this process: replace it by one that is the same everywhere.
+      // An idempotency key's stored hash depends on a secret of this process: replace it by a hash that is the same on all nodes.
       const slot = bytes.slice(at, at + length);
       const key = slot.subarray(FIXED_BYTES, FIXED_BYTES + view.getUint16(at + 4, true));
       viewOf(slot).setUint32(0, hash32(key, view.getUint32(at + 8, true)), true);
@@ -204,8 +205,8 @@ export class KeyWindow {
   }
 
   /**
-   * Reads the key at a cursor into `into`, and moves the cursor on. Undefined if it is not among the `max` oldest keys. The
-   * bytes are valid until the window changes.
+   * Reads the idempotency key at a cursor, fills `into` with its outcome, and advances the cursor. Returns undefined if
+   * the key is not among the `max` oldest keys. The returned bytes are valid until the window changes.
    */
   pass(cursor: KeyCursor, max: number, into: Remembered): Uint8Array | undefined {
     if (cursor.number < this.#dropped || cursor.address < this.#head) {
@@ -226,7 +227,7 @@ export class KeyWindow {
     return bytes.subarray(keyStart, keyStart + view.getUint16(at + 4, true));
   }
 
-  /** Drops the oldest key. */
+  /** Evicts the oldest idempotency key. */
   dropOldest(): void {
     assert(this.size > 0, "The window must not be empty");
     const page = this.#page(this.#head);
@@ -239,7 +240,7 @@ export class KeyWindow {
     else this.#scopes.delete(topicId);
     this.#head += align8(this.#size(page.view, at));
     if (this.#at(this.#head) >= page.end || this.#at(this.#head) === 0) {
-      // The newest page is kept even when all its keys are dropped. The next key begins a new page.
+      // The newest memory page is kept even when all its idempotency keys are evicted. The next key begins a new page.
       if (this.#pages.length > 1) {
         this.#pages.shift();
         this.#base += this.#pageBytes;
@@ -248,7 +249,7 @@ export class KeyWindow {
     }
   }
 
-  /** Drops the oldest keys while there are more than `keysMax`, or while their tag is at most `tag`. Returns how many. */
+  /** Evicts the oldest idempotency keys while there are more than `keysMax`, or while their tag (time or index) is at most `tag`. Returns how many. */
   trim(keysMax: number, tag: number): number {
     let dropped = 0;
     while (this.size > keysMax || (this.size > 0 && this.oldestTag <= tag)) {

@@ -1,8 +1,8 @@
-// The allowed names of topics, groups and namespaces, and the partition that a key belongs to.
+// The allowed names of topics, consumer groups and namespaces, and the partition that a record key belongs to.
 
 import { hash32 } from "../lib/checksum.ts";
 
-/** Limit of partitions of a topic. */
+/** Maximum number of partitions of a topic. */
 export const PARTITIONS_MAX = 256;
 
 const NAME = /^[A-Za-z0-9._-]{1,120}$/;
@@ -10,11 +10,12 @@ const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 /** Whether a text is a valid topic name: 1 to 120 of `A-Z a-z 0-9 . _ -`. */
 export const isName = (text: string): boolean => NAME.test(text);
 
-// No control characters, unpaired surrogates or line breaks, and no invisible characters except those that join emoji and
-// letters. U+FFFD stands for bytes that were not valid UTF-8.
+// Names of consumer groups and namespaces have no control characters, unpaired surrogates or line breaks, and no invisible
+// characters except those that join emoji and letters. U+FFFD is refused too: it stands for bytes that were not valid
+// UTF-8.
 const LABEL = /^(?:[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\ufffd]|[\u200c\u200d]){1,120}$/u;
 
-/** The rule for names of groups and namespaces, as error messages state it. */
+/** The rule for names of consumer groups and namespaces, as error messages state it. */
 export const LABEL_RULE = "must be 1 to 120 printable characters and neither . nor ..";
 
 /**
@@ -23,6 +24,6 @@ export const LABEL_RULE = "must be 1 to 120 printable characters and neither . n
  */
 export const isLabel = (text: string): boolean => LABEL.test(text) && text !== "." && text !== "..";
 
-/** The partition of a key. docs/format.md fixes the algorithm: if it changed, records of one key would be in two partitions. */
+/** The partition for a record key. docs/format.md fixes the algorithm: if it changed, records of one key would be in two partitions. */
 export const choosePartition = (key: Uint8Array, partitions: number): number =>
   hash32(key) % partitions;

@@ -1,4 +1,4 @@
-// The held messages of all work queues: those that were handed out or set aside, and are not settled yet. They lie in memory
+// The held messages of all work queues: those that were leased or deferred, and are not settled yet. They lie in memory
 // pages, without an object per message. A hash table finds a message by its offset; a heap for each queue finds those that a
 // worker can get. A million messages take about 100 MB.
 //
@@ -20,18 +20,18 @@ import type { TopicsTuning } from "./tuning.ts";
 const SLOT_BYTES = 48;
 /** The null value for the memory address of a queue message. */
 const NONE = -1;
-/** Heap position of a message that is not in the heap, because an earlier message with its key is unsettled. */
+/** The heap position of a queue message that is not in the heap of deliverable messages: an earlier one with its key is unsettled. */
 const NOWHERE = 0xff_ff_ff_ff;
 
-/** The messages of one queue. */
+/** The unsettled (leased or deferred) messages of one work queue. */
 export class QueueMessages {
   readonly #table: MessageTable;
   readonly #queueId: number;
-  /** Messages that no earlier message with the same key blocks, ordered by the time at which they become available. */
+  /** Queue messages that no earlier message with the same key blocks, ordered by the time at which they become available. */
   readonly heap: DeadlineHeap;
-  /** Fingerprints of all messages, for the state hash. */
+  /** The sum of the fingerprints of the queue's unsettled messages, for the state hash. */
   readonly sum = new PrintSum();
-  /** Number of unsettled messages, and how many of them have a lease, expired or not. */
+  /** Number of the queue's unsettled messages, and how many of them have a lease, expired or not. */
   size = 0;
   leased = 0;
   #isDeleted = false;
@@ -48,7 +48,7 @@ export class QueueMessages {
     return address < 0 ? undefined : this.#table.read(address);
   }
 
-  /** Whether a message with this key is unsettled. */
+  /** Whether the work queue has an unsettled message with this record key in the partition. */
   hasKey(partition: number, keyHash: number): boolean {
     return keyHash !== 0 && this.#table.lastOfKey(this.#queueId, partition, keyHash) >= 0;
   }
@@ -58,14 +58,14 @@ export class QueueMessages {
     return this.heap.due(nowMs, max).map((address) => this.#table.read(address));
   }
 
-  /** Hides a message from `ready` until `untilMs`, or until the message changes. This is not replicated state. */
+  /** Hides a queue message from `ready` until `untilMs`, or until the message changes. This is not replicated state. */
   postpone({ partition, offset }: HeldMessage, untilMs: number): void {
     const address = this.#table.find(this.#queueId, partition, offset);
     this.heap.remove(this.#table.placeOf(address));
     this.heap.add(untilMs, address);
   }
 
-  /** Up to `max` messages for which `isWanted` returns true, in no particular order. */
+  /** Up to `max` of the queue's unsettled messages for which `isWanted` returns true, in no particular order. */
   some(max: number, isWanted: (message: HeldMessage) => boolean): readonly HeldMessage[] {
     const found: HeldMessage[] = [];
     for (let place = 0; place < this.heap.size && found.length < max; place++) {
@@ -75,7 +75,7 @@ export class QueueMessages {
     return found;
   }
 
-  /** Adds a message, or changes a known one. */
+  /** Adds a leased or deferred message to the work queue, or updates it if it is already stored. */
   put(message: HeldMessage): void {
     const table = this.#table;
     const { partition, offset, keyHash } = message;
@@ -96,7 +96,7 @@ export class QueueMessages {
     this.#count(message, 1);
   }
 
-  /** Removes a settled message. Returns false when it is not stored. */
+  /** Removes a settled message from the work queue. Returns false when the message is not stored. */
   remove(partition: number, offset: number): boolean {
     const table = this.#table;
     const address = table.find(this.#queueId, partition, offset);
@@ -112,8 +112,8 @@ export class QueueMessages {
   }
 
   /**
-   * Deletes all messages. Work that has begun on one of them does not find it any more.
-   * @returns steps that free the memory of one message each.
+   * Deletes all messages of the work queue. Operations in progress on one of them do not find it any more.
+   * @returns Steps that free the memory of one message each.
    */
   drain(): Generator<void> {
     this.#isDeleted = true;
@@ -145,9 +145,9 @@ export class MessageTable {
   readonly tuning: TopicsTuning;
   readonly #arena: SlotArena;
   readonly #byOffset = new AddressTable();
-  /** Address of the last unsettled message of each key, in queues that are ordered by key. */
+  /** Address of the last unsettled message of each record key, in work queues that are ordered by key. */
   readonly #lastOfKey = new AddressTable();
-  /** Number of stored messages, excluding those of deleted queues. */
+  /** Number of unsettled queue messages in memory, excluding those of deleted queues. */
   size = 0;
 
   constructor(tuning: TopicsTuning) {
@@ -156,12 +156,12 @@ export class MessageTable {
     this.#arena = new SlotArena({ pageBytes, sharedSlotBytesMax: pageBytes });
   }
 
-  /** Bytes of memory that the messages take, without the heaps. */
+  /** Bytes of memory that the unsettled messages of all work queues take, without the queues' heaps. */
   get memoryBytes(): number {
     return this.#arena.pageBytes + this.#byOffset.bytes + this.#lastOfKey.bytes;
   }
 
-  /** Notes the position of a message in the heap of its queue. */
+  /** Records a message's position in its work queue's heap of deliverable messages. */
   readonly placed = (address: number, place: number): void => {
     this.#arena.seek(address);
     this.#arena.view.setUint32(this.#arena.at + 44, place, true);
@@ -188,7 +188,7 @@ export class MessageTable {
     };
   }
 
-  /** Stores all fields of a message, except its heap position and its link to the next message with the same key. */
+  /** Stores all fields of a queue message, except its heap position and its link to the next message with the same key. */
   write(address: number, queueId: number, message: HeldMessage): void {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
@@ -230,7 +230,7 @@ export class MessageTable {
     return NONE;
   }
 
-  /** Address of the last unsettled message of a key; -1 when there is none. */
+  /** Memory address of the last unsettled queue message with a record key; -1 when there is none. */
   lastOfKey(queueId: number, partition: number, keyHash: number): number {
     const hash = hashOf(queueId, partition, keyHash);
     for (
@@ -250,7 +250,7 @@ export class MessageTable {
     return NONE;
   }
 
-  /** Makes a message the last one of its key. Returns whether an earlier one is unsettled. */
+  /** Appends a queue message to the chain of messages with its record key. Returns whether an earlier one is unsettled. */
   follow(queueId: number, partition: number, keyHash: number, address: number): boolean {
     const hash = hashOf(queueId, partition, keyHash);
     const last = this.lastOfKey(queueId, partition, keyHash);
@@ -263,7 +263,7 @@ export class MessageTable {
     return last >= 0;
   }
 
-  /** Frees the memory of a message. Returns the address of the next one of its key; -1 when there is none. */
+  /** Frees the memory of a queue message. Returns the address of the next message with the same record key; -1 when there is none. */
   release(address: number): number {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
@@ -279,7 +279,7 @@ export class MessageTable {
   }
 }
 
-/** Mixes three numbers into 32 bits. Offsets that follow each other get distant hashes. */
+/** Hashes a queue id, a partition and a third number into 32 bits. Consecutive offsets get distant hashes. */
 function hashOf(queueId: number, partition: number, value: number): number {
   let hash = Math.imul(value ^ Math.floor(value / 2 ** 32), 0x9e_37_79_b1);
   hash = Math.imul(hash ^ (hash >>> 15) ^ partition, 0x85_eb_ca_6b);

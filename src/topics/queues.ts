@@ -1,6 +1,6 @@
-// Work queues, as the log defines them: settings, positions and messages. A queue is a consumer group that hands out messages
-// one by one. Below `nextOf`, each message is held or settled; the queue has not seen the others. So a settled message takes
-// no memory, however many there are.
+// Work queues, as the log defines them: settings, positions and messages. A queue is a consumer group that delivers
+// messages one by one. Each message below a queue's next offset (`nextOf`) is held (leased or deferred) or settled; the
+// queue has not seen the later ones. So a settled message takes no memory, however many there are.
 
 import { assert } from "../lib/assert.ts";
 import type { PrintSum } from "../lib/checksum.ts";
@@ -15,7 +15,7 @@ import {
 import { MessageTable, QueueMessages } from "./queue-messages.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
-/** A work queue. */
+/** The state of one work queue: its settings, its position in each partition, and its unsettled messages. */
 export class Queue {
   readonly id: number;
   readonly topicId: number;
@@ -39,7 +39,7 @@ export class Queue {
     this.messages = new QueueMessages(table, id);
   }
 
-  /** The first offset of a partition that the queue has not seen. */
+  /** The first offset of a partition that the work queue has not seen yet. */
   nextOf(partition: number): number {
     return this.#next[partition] ?? 0;
   }
@@ -60,7 +60,7 @@ export class Queue {
     this.#dead[partition] = deadCount;
   }
 
-  /** Adds the whole state of this queue to the state hash. */
+  /** Adds the whole state of this work queue to the hash by which nodes compare their state. */
   addTo(sum: PrintSum): void {
     const { id, topicId, group, settings } = this;
     const text = JSON.stringify([id, topicId, group, settings, this.#next, this.#dead]);
@@ -69,13 +69,13 @@ export class Queue {
   }
 }
 
-/** All work queues. */
+/** The in-memory state of all work queues. */
 export class QueueTable {
   readonly #messages: MessageTable;
   readonly #byId = new Map<number, Queue>();
   /** The work queues, by topic id and group name. */
   readonly #byName = new Map<number, Map<string, Queue>>();
-  /** Messages of deleted queues, whose memory is freed in small steps. */
+  /** Messages of deleted work queues, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<void>[] = [];
   readonly #settlements: Settlements;
 
@@ -93,7 +93,7 @@ export class QueueTable {
     return this.#messages.size;
   }
 
-  /** Bytes of memory that all messages take. */
+  /** Bytes of memory that the unsettled messages of all work queues take. */
   get memoryBytes(): number {
     let bytes = this.#messages.memoryBytes;
     for (const { messages } of this.#byId.values()) bytes += messages.heap.bytes;
@@ -108,7 +108,7 @@ export class QueueTable {
     return this.#byId.get(id);
   }
 
-  /** All queues, or those of one topic. */
+  /** All work queues, or those of one topic. */
   all(topicId?: number): Iterable<Queue> {
     return topicId === undefined
       ? this.#byId.values()
@@ -116,16 +116,16 @@ export class QueueTable {
   }
 
   /**
-   * Whether a message that is no longer leased was settled under this lease. Returns true when this node does not know, so that
-   * a worker that repeats its request does not get an error for finished work.
+   * Whether a queue message that is no longer leased was settled under the lease `tag`. Returns true when this node does
+   * not know, so that a worker that repeats its request does not get an error for finished work.
    */
   wasSettledBy(queue: Queue, partition: number, offset: number, tag: number): boolean {
     return (this.#settlements.tagOf(queue.id, partition, offset) ?? tag) === tag;
   }
 
   /**
-   * Applies the change of a message, or loads it from saved state. Skips messages of a queue that was deleted before.
-   * @param isSaved Saved state has only the last change of each message.
+   * Applies a command about a queue message, or loads it from saved state. Skips messages of a queue that was deleted before.
+   * @param isSaved Whether the command comes from saved state, which has only the last change of each message.
    */
   apply(command: CommandCursor, isSaved: boolean): void {
     // In commands about queue messages, the `topicId` field holds the id of the queue.
@@ -157,7 +157,7 @@ export class QueueTable {
     this.#settlements.add(queue.id, command.partition, offset, settledTagOf(command));
   }
 
-  /** Creates a queue, or changes its settings. */
+  /** Creates a work queue, or changes its settings. */
   set({ queueId, topicId, group, settings }: Extract<ControlCommand, { kind: "queueSet" }>): void {
     const known = this.#byId.get(queueId);
     if (known !== undefined) {
@@ -171,7 +171,7 @@ export class QueueTable {
     this.#byName.set(topicId, ofTopic.set(group, queue));
   }
 
-  /** Deletes a queue. Its memory is freed by later calls of `sweep`. */
+  /** Deletes a work queue. Its memory is freed by later calls of `sweep`. */
   delete(queueId: number): void {
     const queue = this.#byId.get(queueId);
     if (queue === undefined) return;
@@ -184,7 +184,7 @@ export class QueueTable {
     this.#forgotten.push(messages.drain());
   }
 
-  /** Deletes all queues of a topic. */
+  /** Deletes all work queues of a topic. */
   forgetTopic(topicId: number): void {
     for (const { id } of [...this.all(topicId)]) this.delete(id);
   }
@@ -198,15 +198,15 @@ export class QueueTable {
     }
   }
 
-  /** Adds the whole state of all queues to the state hash. */
+  /** Adds the whole state of all work queues to the hash by which nodes compare their state. */
   addTo(sum: PrintSum): void {
     for (const queue of this.#byId.values()) queue.addTo(sum);
   }
 }
 
 /**
- * Remembers under which leases messages were settled, so that a repeated acknowledgement gets the same answer as the first. This
- * is not a part of the state: it has room for a fixed number of settlements, and a restart forgets them.
+ * Remembers under which leases queue messages were settled, so that a repeated acknowledgement gets the same answer as the
+ * first. This cache is not replicated state: it has room for a fixed number of settlements, and a restart clears it.
  */
 class Settlements {
   readonly #capacity: number;
@@ -234,7 +234,7 @@ class Settlements {
     this.#tags[place] = tag;
   }
 
-  /** The lease under which a message was settled; undefined when this is not known. */
+  /** The lease under which a queue message was settled; undefined when this is not known. */
   tagOf(queueId: number, partition: number, offset: number): number | undefined {
     const place = this.#placeOf(queueId, partition, offset);
     const isHere =

@@ -1,6 +1,6 @@
-// Which retention rule applies to a partition: for each field, the most specific one that is set.
+// Which retention rule applies to a partition: for each limit, the most specific rule that sets it.
 
-/** Limits that are set for one partition, for a topic or for all topics; 0: not set. */
+/** Retention limits (age and size) for one partition, for a topic or for all topics; 0 means not set. */
 export interface RetentionRule {
   readonly ttlMs: number;
   readonly maxBytes: number;
@@ -9,7 +9,7 @@ export interface RetentionRule {
 /** The retention rule that keeps records for ever. */
 export const NO_RULE: RetentionRule = { ttlMs: 0, maxBytes: 0 };
 
-/** Combines the rules of a partition, its topic and all topics, in this order: the first that sets a field wins. */
+/** Combines the retention rules of a partition, its topic and all topics, in this order: the first rule that sets a limit wins. */
 export function effectiveRule(levels: readonly (RetentionRule | undefined)[]): RetentionRule {
   const first = (pick: (rule: RetentionRule) => number): number => {
     for (const rule of levels) if (rule !== undefined && pick(rule) > 0) return pick(rule);

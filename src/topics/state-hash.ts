@@ -21,8 +21,8 @@ export class TopicsHash {
   readonly #view = viewOf(this.#numbers);
 
   /**
-   * Begins hashing. The caller must call `end`. Copies the offsets and sizes of all partitions, which takes some milliseconds for
-   * 100,000.
+   * Begins to hash the state of the topics. The caller must call `end`. Copies the offsets and sizes of all partitions,
+   * which takes some milliseconds for 100,000 partitions.
    */
   constructor(state: TopicsState, sum: PrintSum) {
     this.#sum = sum;
@@ -36,8 +36,7 @@ export class TopicsHash {
           state.topicCount,
         ),
       );
-    // Version 0.1.0 knows no feature levels. While a cluster may contain such nodes, the level is 0 and must not change the
-    // hash.
+    // Version 0.1.0 knows no feature levels. While a cluster may contain such nodes, the level is 0 and must not change the state hash.
     if (state.featureLevel > 0) sum.add(sum.print().number(state.featureLevel));
     const everywhere = state.ruleAt(undefined, undefined);
     sum.add(settings.bytes(this.#numbersOf(everywhere.ttlMs, everywhere.maxBytes)));

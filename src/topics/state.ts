@@ -1,5 +1,6 @@
-// The state of topics, groups and idempotency keys, and how commands change it. `apply` handles commands of entries, in log
-// order; `fold` handles items of saved state (deltas and bases), which state the same things without the records.
+// The state of topics, consumer groups and idempotency keys, and how commands change it. `apply` handles commands of log
+// entries, in log order; `fold` loads items of saved state (snapshots and deltas), which describe the same changes without
+// the records.
 
 import { assert } from "../lib/assert.ts";
 import { FatalError } from "../lib/fatal.ts";
@@ -20,10 +21,10 @@ import { QueueTable } from "./queues.ts";
 import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
-/** How the records of a topic are stored. The position in this list is the number in the log. */
+/** The write modes, which define how a topic's records are stored. A mode's position in this list is its number in the log. */
 const WRITE_MODES = ["sealed", "rocket"] as const;
 
-/** `sealed`: records are written to the log. `rocket`: the leader keeps them in memory only. */
+/** A topic's write mode. `sealed`: records are written to the log. `rocket`: the leader keeps them in memory only. */
 export type WriteMode = (typeof WRITE_MODES)[number];
 
 /** The number that encodes a topic's write mode in the log. */
@@ -38,20 +39,20 @@ export interface Topic {
   readonly name: string;
   readonly mode: WriteMode;
   readonly createdMs: number;
-  /** Number of partitions. It never decreases. When it grows, the arrays below are replaced by longer ones. */
+  /** The topic's number of partitions, which never decreases. When it grows, the per-partition arrays are replaced by longer ones. */
   partitions: number;
   startOffset: Float64Array;
   nextOffset: Float64Array;
   /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
   bytesTotal: Float64Array;
   bytesBelow: Float64Array;
-  /** On the leader: the next offset after all records in its log, committed or not. On other nodes equal to `nextOffset`. */
+  /** Per partition, on the leader: the next offset after all records in its log, committed or not. On other nodes equal to `nextOffset`. */
   reservedOffset: Float64Array;
   rule: RetentionRule;
   readonly partitionRules: Map<number, RetentionRule>;
-  /** The leader's position in the round robin over partitions. */
+  /** The leader's position in its round-robin assignment of records to the topic's partitions. */
   rotation: number;
-  /** The leader has written a deletion of this topic to its log, and has not applied it yet. */
+  /** Whether the leader has written a deletion of this topic to its log, and has not applied it yet. */
   isBeingDeleted: boolean;
 }
 
@@ -95,7 +96,7 @@ export class TopicsState {
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
   topicIdMax = 0;
-  /** Number of topics that this state has deleted. */
+  /** Number of topic deletions that were applied to this in-memory state. */
   topicsDeleted = 0;
   /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
   featureLevel = 0;
@@ -118,7 +119,7 @@ export class TopicsState {
     this.keys = new KeyWindow(whole);
   }
 
-  /** Whether the log contains settings. The first leader writes them into a new log. */
+  /** Whether the log contains the cluster-wide settings. The first leader writes them into a new log. */
   get hasSettings(): boolean {
     return this.idempotencyKeysMax > 0;
   }
@@ -149,13 +150,13 @@ export class TopicsState {
     return effectiveRule([topic.partitionRules.get(partition), topic.rule, this.#allTopicsRule]);
   }
 
-  /** The rule that is set for one partition, for a topic or for all topics. Needed to change only one of its fields. */
+  /** The retention rule that is set for exactly one partition, one topic or all topics. Needed to change only one of its limits. */
   ruleAt(topic: Topic | undefined, partition: number | undefined): RetentionRule {
     if (topic === undefined) return this.#allTopicsRule;
     return (partition === undefined ? topic.rule : topic.partitionRules.get(partition)) ?? NO_RULE;
   }
 
-  /** Applies a chunk of records. The leader chose the base offset, and it is verified here. */
+  /** Applies a batch of records to its partition. The leader chose the batch's base offset, and it is verified here. */
   applyChunk(
     topicId: number,
     partition: number,
@@ -177,7 +178,7 @@ export class TopicsState {
     return topic;
   }
 
-  /** Applies any command except a chunk. Returns the topic whose waiting readers must be woken. */
+  /** Applies any log command except a record batch. Returns the topic whose waiting readers must be woken. */
   apply(command: CommandCursor): Topic | undefined {
     switch (command.kind) {
       case COMMAND.remembered:
@@ -201,7 +202,7 @@ export class TopicsState {
     }
   }
 
-  /** Loads one item of saved state: of a delta or a base. Items of deleted topics are skipped. */
+  /** Loads one item from a state snapshot (base) or a state delta file. Items of deleted topics are skipped. */
   fold(item: CommandCursor): void {
     const isOfTopic =
       item.kind === COMMAND.progressed ||
@@ -217,7 +218,7 @@ export class TopicsState {
   #remember(command: CommandCursor): void {
     const outcome = this.#outcome;
     command.remembered(outcome);
-    // Expired keys are dropped first. The leader ignored them too, so the log may have the same key a second time.
+    // Expired idempotency keys are evicted first. The leader ignored them too, so the log may have the same key a second time.
     const expiredMs = outcome.timestampMs - this.idempotencyTtlMs;
     this.keys.trim(Number.MAX_SAFE_INTEGER, expiredMs);
     this.keys.add(
@@ -227,7 +228,7 @@ export class TopicsState {
     this.keysDroppedEarly += this.keys.trim(this.idempotencyKeysMax, expiredMs);
   }
 
-  /** A group that was reset past the end would skip the records that are written next. */
+  /** Asserts that a consumer group is not reset past the end of its partition: it would skip the records that are written next. */
   #verifyReset({ kind, topicId, partition, committedOffset }: CommandCursor): void {
     const topic = this.#byId.get(topicId);
     if (kind !== COMMAND.groupReset || topic === undefined) return;
@@ -278,7 +279,7 @@ export class TopicsState {
       case "configured":
       case "namespaceCreated":
       case "namespaceFloor":
-        // Members of the cluster are handled by `replica/`, and keys and values by `kv/`.
+        // These commands do not concern topics: `replica/` handles the cluster membership, and `kv/` the key-value store.
         return undefined;
       case "progressed": {
         const topic = this.#byId.get(command.topicId);
@@ -306,12 +307,12 @@ export class TopicsState {
   }
 
   /**
-   * Applies a reservation of offsets. The log knows nothing else of a rocket partition: its records are only in the leader's
-   * memory, and are lost with it.
+   * Applies a reservation of offsets in a rocket (in-memory) partition. The log knows nothing else of such a partition:
+   * its records are only in the leader's memory, and are lost with it.
    */
   #reserve(command: Extract<ControlCommand, { kind: "rocketReserved" }>): void {
     const topic = this.#byId.get(command.topicId);
-    // The topic was deleted before this command was applied.
+    // The rocket topic was deleted before this reservation of offsets was applied.
     if (topic === undefined) return;
     const { partition, reservedEnd } = command;
     assert(
@@ -339,7 +340,7 @@ export class TopicsState {
   #create(command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic {
     const known = this.#byId.get(command.topicId);
     if (known !== undefined) {
-      // A base snapshot and the delta after it may both state the same topic. The number of partitions never decreases.
+      // A base snapshot and the delta after it may both contain the same topic. The number of partitions never decreases.
       const added = command.partitions - known.partitions;
       if (added <= 0) return known;
       addPartitions(known, command.partitions);
@@ -380,7 +381,7 @@ export class TopicsState {
     else topic.partitionRules.set(command.partition, rule);
   }
 
-  /** Drops the leader's uncommitted state: reserved offsets go back to those that are applied. */
+  /** Drops the leader's uncommitted topic state: each partition's next offset to assign goes back to its applied end offset. */
   dropPending(): void {
     for (const topic of this.#byId.values()) {
       topic.reservedOffset.set(topic.nextOffset);

@@ -1,14 +1,13 @@
-// Refusals of requests that name a topic or partition that does not exist, or use a rocket topic for what it does not
-// support.
+// The errors for requests that name a topic or partition that does not exist, or use a rocket (in-memory) topic for what it does not support.
 
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Topic } from "./state.ts";
 
-/** The refusal for a topic that does not exist. */
+/** The error for a request that names a topic which does not exist. */
 export const noSuchTopic = (name: string): Refusal =>
   refuse("topic_not_found", `Topic ${name} does not exist`, { topic: name });
 
-/** The refusal for a partition that a topic does not have. */
+/** The error for a request that names a partition which its topic does not have. */
 export const noSuchPartition = (
   { name, partitions }: Pick<Topic, "name" | "partitions">,
   partition: number,
@@ -25,6 +24,6 @@ export const NO_ROCKET_KEY = refuse(
   "A rocket topic takes no idempotency_key: the leader keeps its data in memory only",
 );
 
-/** The refusal of a request that does not fit the mode of a group. */
+/** The error for a request that does not fit a consumer group's mode: cursor group (committed offsets) or work queue. */
 export const wrongMode = (group: string, mode: "a cursor group" | "a work queue"): Refusal =>
   refuse("wrong_group_mode", `Group ${group} is ${mode}`);

@@ -14,12 +14,12 @@ export interface TopicRequest {
   readonly name: string;
   readonly partitions?: number | undefined;
   readonly mode?: WriteMode | undefined;
-  /** Milliseconds for which records are kept; 0: no limit. */
+  /** Milliseconds for which the topic's records are kept; 0 for no limit. */
   readonly ttlMs?: number | undefined;
   readonly maxBytes?: number | undefined;
-  /** Defaults for omitted settings. Required if `partitions` is omitted. */
+  /** Defaults for the topic settings that the request omits. Required if `partitions` is omitted. */
   readonly defaults?: TopicDefaults;
-  /** Whether the request is refused when the topic exists with other settings. */
+  /** Whether the request to create a topic is refused when the topic exists with other settings. */
   readonly isStrict?: boolean;
 }
 
@@ -27,21 +27,21 @@ export interface TopicRequest {
 export interface CreatedTopic {
   readonly topicId: number;
   readonly partitions: number;
-  /** False: the topic existed already. */
+  /** Whether the request created the topic; false if the topic existed already. */
   readonly created: boolean;
-  /** Settings in which the existing topic differs from the request. */
+  /** Names of the settings in which the existing topic differs from the request to create it. */
   readonly differs: readonly string[];
 }
 
-/** A setting in which an existing topic differs from a request. */
+/** A setting in which an existing topic differs from a request to create it. */
 interface Difference {
-  /** The name of the setting in the request. */
+  /** The name of the topic setting, as the request spells it. */
   readonly setting: string;
   readonly present: number | string;
   readonly asked: number | string | undefined;
 }
 
-/** The settings in which a topic differs from a request. Settings that the request does not state are not compared. */
+/** The settings in which a topic differs from a request to create it. Settings that the request omits are not compared. */
 export function differencesOf(
   topic: Pick<Topic, "partitions" | "mode" | "rule">,
   asked: TopicRequest,

@@ -1,17 +1,18 @@
-// Limits of the tables in memory. Production uses `TOPICS_TUNING`. The simulators choose small values at random, so that ten
-// groups and keys are enough to reach code that production reaches with thousands.
+// Limits of the in-memory tables of consumer groups, idempotency keys and queue messages. Production uses `TOPICS_TUNING`.
+// The simulators choose small values at random, so that ten groups and keys are enough to reach code that production
+// reaches with thousands.
 
 /** Sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
 export interface TopicsTuning {
-  /** Bytes of a memory page for committed offsets of groups. A slot with its group's name must fit. */
+  /** Size of a memory page for the committed offsets of consumer groups. One offset with its group's name must fit. */
   readonly groupPageBytes: number;
-  /** Entries in one block of a topic's sorted list of groups. At least 2. */
+  /** Maximum number of entries in one block of a topic's sorted list of consumer groups. At least 2. */
   readonly groupBlockAddressesMax: number;
-  /** Number of groups that each change frees or moves, so that memory shrinks when groups are deleted. At least 4. */
+  /** Number of stored consumer groups that each change frees or moves, so that memory shrinks when groups are deleted. At least 4. */
   readonly groupsSweptPerChange: number;
   /** Bytes of a memory page for idempotency keys. A key must fit with its outcome. */
   readonly keyPageBytes: number;
-  /** Bytes of a memory page for held messages of work queues. At least 48. */
+  /** Size in bytes of a memory page for the unsettled messages of work queues. At least 48. */
   readonly queuePageBytes: number;
   /** Initial capacity of a work queue's heap of unsettled messages. */
   readonly queueHeapMin: number;
@@ -19,7 +20,7 @@ export interface TopicsTuning {
   readonly settlementsKept: number;
 }
 
-/** The sizes of the in-memory tables in production. */
+/** The production sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
 export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   groupPageBytes: 1 << 16,
   groupBlockAddressesMax: 256,

@@ -22,7 +22,7 @@ const registries = [
   await load("google/protobuf/test_messages_proto3.proto"),
 ];
 
-/** Prints JSON as in query results: `.proto` field names, 64-bit integers as numbers. Conformance tests of both then fail. */
+/** Whether to print JSON as query results do: `.proto` field names, 64-bit integers as numbers. Both fail conformance tests. */
 const isShown = process.argv.includes("--as-rows");
 const viewer = new MessageViewer(protocol);
 
@@ -43,7 +43,7 @@ function serve(bytes: Uint8Array): Fields {
     message =
       binary !== undefined
         ? fromBinary(type, Uint8Array.fromBase64(String(binary)))
-        : // Use the same checks as for records.
+        : // Parse the JSON input with the same checks that queries apply to JSON records.
           fromJson(type, parseJson(String(text)) as never, { ignoreUnknownFields, registry });
   } catch (error) {
     return { parse_error: String(error) };

@@ -14,7 +14,7 @@ interface Language {
   readonly file: string;
   readonly command: readonly string[];
   readonly isInstalled: () => boolean;
-  /** Code that writes the records, prints a line after the first half, and exits when it has processed all of them. */
+  /** The sample client's main code: it writes the records, prints a line after the first half, and exits when it has processed all. */
   readonly main: string;
 }
 

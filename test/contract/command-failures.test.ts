@@ -25,7 +25,7 @@ const AS_NOBODY: readonly string[] =
   process.getuid?.() === 0 ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
 const canBeNobody = AS_NOBODY.length === 0 || hasTools("setpriv");
 
-/** Runs a command with `--json`. It must print an error message on stderr and JSON in the common format on stdout. */
+/** Runs an `ayder` command with `--json` that must fail, with an error message on stderr and the common JSON error on stdout. */
 async function expectFailure(
   args: readonly string[],
   error: FatalReason,

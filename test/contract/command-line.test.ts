@@ -1,4 +1,4 @@
-// Commands that run next to a node: their output must match the node, and their exit statuses the documentation.
+// Tests CLI commands that run next to a node: their output must match the node, and their exit statuses the documentation.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ const namesIn = (value: unknown): readonly string[] =>
     ? Object.entries(value).flatMap(([name, item]) => [name, ...namesIn(item)])
     : [];
 
-/** Runs a command and parses its stdout. */
+/** Runs an `ayder` command and parses its stdout as JSON. */
 async function jsonOf(...args: string[]): Promise<{ code: number; json: Record<string, unknown> }> {
   const { code, out } = await runCommand(args);
   return { code, json: JSON.parse(out) };
@@ -96,7 +96,7 @@ test("ayder version --verbose names the disk backend of this machine and the rea
   expect(["uring", "worker"]).toContain(String(json["disk"]));
   for (const field of ["version", "commit", "target", "kernel", "disk_reason", "liburing"])
     expect(String(json[field])).not.toBe("");
-  // `disk` and `io_uring` must agree, whichever disk backend this machine uses.
+  // The output fields `disk` and `io_uring` must agree, whichever disk backend this machine uses.
   expect(json["disk"] === "uring").toBe(json["io_uring"] === true);
 });
 

@@ -1,4 +1,4 @@
-// The console in a browser: what an operator does in the first minutes, by mouse and by keyboard, in wide and narrow windows, in
+// Tests the web console in a browser: what an operator does in the first minutes, by mouse and by keyboard, in wide and narrow windows, in
 // light and dark mode. The tests save screenshots in `test/artefacts`.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";

@@ -1,4 +1,4 @@
-// The documentation of a node in a browser: every page fits into wide and narrow windows, code can be copied, and a search leads
+// Tests the documentation that a node serves, in a browser: every page fits into wide and narrow windows, code can be copied, and a search leads
 // to the section. The tests save screenshots in `test/artefacts`.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
@@ -40,7 +40,7 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
       const wide: string[] = [];
       for (const name of pagePaths) {
         await page.goto(`${node.url}/docs/${name}`);
-        // Tables may scroll. Code must not be cut off.
+        // In the documentation, tables may scroll horizontally, but code must not be cut off.
         const overflow = await page.evaluate(
           "[document.documentElement, ...document.querySelectorAll('pre')].some((part) => part.scrollWidth > part.clientWidth + 1)",
         );

@@ -43,7 +43,7 @@ test.if(hasTools("chromium"))(
       [403, "forbidden"],
       [403, "forbidden"],
     ]);
-    // The same page with a host name of this machine is allowed, so the node decides by the host name.
+    // The same web page is allowed when it is loaded from `localhost`, which shows that the node decides by the host name.
     expect(await ask("localhost")).toEqual([
       [200, undefined],
       [200, undefined],

@@ -20,7 +20,7 @@ interface Document {
   readonly paths: Record<string, Record<string, Operation>>;
 }
 
-/** TypeScript that compiles only if each JSON body has an example of its type. */
+/** Generates TypeScript that compiles only if each JSON body in the OpenAPI document has an example that matches its type. */
 const typedExamples = ({ paths }: Document): string =>
   Object.entries(paths)
     .flatMap(([path, operations]) =>
@@ -33,7 +33,7 @@ const typedExamples = ({ paths }: Document): string =>
     .join("");
 
 async function typesOf(document: Document): Promise<string> {
-  // The generator needs the API of the compiler, which TypeScript 7 does not have.
+  // `openapi-typescript` needs the TypeScript compiler API, which TypeScript 7 does not have.
   mock.module("typescript", () => {
     const compiler = require("typescript5");
     return { default: compiler, ...compiler };
@@ -42,7 +42,7 @@ async function typesOf(document: Document): Promise<string> {
   return astToString(await generate(JSON.stringify(document)));
 }
 
-/** Code that continues the example of the documentation. */
+/** Test code that continues the documentation's example of a generated client: it produces records and consumes them. */
 const PROGRAM = `
 const path = { topic: "t" };
 await client.POST("/broker/topics", { body: { name: "t", partitions: 1 } });

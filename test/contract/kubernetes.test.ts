@@ -27,7 +27,7 @@ const nodes = find<StatefulSet>("StatefulSet", "ayder").spec;
 const container = nodes?.template.spec?.containers[0];
 
 test("every field has the name and the type that Kubernetes publishes", async () => {
-  // TypeScript rejects unknown fields only in object literals.
+  // Write the manifest's resources as object literals: TypeScript rejects unknown fields only there.
   const literals = parts.map(
     (part) =>
       `import type { ${part.kind} } from "kubernetes-types/${part.apiVersion === "v1" ? "core/v1" : part.apiVersion}";

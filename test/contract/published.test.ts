@@ -7,7 +7,7 @@ import { testDirectory } from "../support/disk/test-directory.ts";
 import { startNode, waitUntil } from "../support/process/node.ts";
 import { shuffled } from "../support/shuffled.ts";
 
-/** The effects of earlier examples on later replies. */
+/** What the API examples run so far have changed on the node, which determines the expected replies of later examples. */
 interface Done {
   /** Number of records that were ever in partition 0, by topic. */
   readonly records: Map<string, number>;
@@ -34,7 +34,7 @@ type Send = (
 const recordsOf = ({ records }: Done, topic: string): number => records.get(topic) ?? 0;
 const floorOf = ({ floors }: Done, topic: string): number => floors.get(topic) ?? 0;
 
-/** Notes that a request creates a missing topic. @returns whether the topic is new. */
+/** Notes that an example's request creates its topic if the topic is missing. @returns whether the topic is new. */
 function makes({ topics, partitions }: Done, topic: string): boolean {
   const isNew = !topics.has(topic);
   topics.add(topic);
@@ -42,7 +42,7 @@ function makes({ topics, partitions }: Done, topic: string): boolean {
   return isNew;
 }
 
-/** Appends a record to partition 0. */
+/** An API example that appends a record to partition 0. */
 const produce = (topic: string, body: string): Example => ({
   name: `produce to ${topic}`,
   async run(send, done) {
@@ -59,7 +59,7 @@ const produce = (topic: string, body: string): Example => ({
   },
 });
 
-/** Creates a topic that may already exist with more or fewer partitions. */
+/** An API example that creates a topic, which may already exist with more or fewer partitions. */
 const create = (partitions: number): Example => ({
   name: `events with ${partitions} partitions`,
   async run(send, done) {
@@ -142,7 +142,7 @@ const AVRO = JSON.stringify({
 });
 const PROTO = 'syntax = "proto3"; message Order { int32 uid = 1; string item = 2; }';
 
-/** A join whose schema is quoted with `quote`. */
+/** An API example of a join. `quote` determines how the Protobuf schema text is quoted. */
 const join = (name: string, uid: string, quote: (text: string) => string): Example => ({
   name: `join ${name}`,
   async run(send) {

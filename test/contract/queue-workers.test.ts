@@ -1,4 +1,4 @@
-// The workers of the page "Background jobs": each processes every message, and repeats one that fails.
+// Tests the sample workers of the documentation page "Background jobs": each processes every message, and retries a failed one.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ interface Language {
   readonly file: string;
   readonly command: readonly string[];
   readonly isInstalled: () => boolean;
-  /** Adds a function `work` to the program. It prints its job; the job "bad" fails. */
+  /** Adds the function `work` to the sample worker's source. `work` prints its job, and fails for the job "bad". */
   readonly complete: (program: string) => string;
 }
 
@@ -89,7 +89,7 @@ for (const { name, file, command, isInstalled, complete } of LANGUAGES) {
       const { ready, leased, delayed, dead } = state as Record<string, number>;
       return ready === 0 && leased === 0 && delayed === 0 && dead === 1;
     });
-    // The worker ends because no node answers.
+    // Kill the node, so that the sample worker exits and its output is complete.
     await node.kill("SIGKILL");
 
     const printed = (await worker.stdout.text()).trim().split("\n");

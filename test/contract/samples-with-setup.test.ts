@@ -15,7 +15,7 @@ setDefaultTimeout(300_000);
 const HTTP = "docs/reference/http.md";
 const TLS = "docs/operating/tls.md";
 
-/** Returns the code block of a page that has this beginning, and the block after it. */
+/** Returns the code block of a documentation page that starts with `beginning`, and the block after it. */
 async function sampleOf(page: string, beginning: string): Promise<[code: string, next: string]> {
   const blocks = blocksOf(await Bun.file(page).text()).map(({ body }) => body.trim());
   const i = blocks.findIndex((body) => body.startsWith(beginning));

@@ -14,7 +14,7 @@ import {
 import { shuffled } from "../support/shuffled.ts";
 
 const WITH_SETUP = "test/contract/samples-with-setup.test.ts runs it";
-/** Code blocks that this test does not run: their page, their beginning, and the reason. Without a beginning: the whole page. */
+/** Documentation code blocks that are not run: their page, their beginning, and the reason. No beginning means the whole page. */
 const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: string])[] = [
   ["STYLE.md", "assert(", "it is a line of the source code"],
   ["CONTRIBUTING.md", "npm test", "it runs all tests"],
@@ -51,11 +51,11 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/operating/tls.md", "openssl", "test/support/certificates/authority.ts runs the commands"],
   ["docs/operating/tls.md", "ayder backup https:", WITH_SETUP],
 ];
-/** Matches a line that starts with a shell command. Plain text blocks must not contain one. */
+/** Matches a line that starts with a shell command. The documentation's plain text blocks must not contain one. */
 const COMMAND =
   /^(?:\w+=\S+ )*(?:\.\/|test\/)?(?:ayder|apt|bash|bun|curl|docker|kill|kubectl|npm|npx|sh|smoke\.sh|systemctl)\b/m;
 const HOW_TO = "docs/how-to.md";
-/** Fields whose values change with each run. The test checks only their type. */
+/** JSON reply fields whose values change with each run. The test checks only their type. */
 const VOLATILE = new Set([
   "timestamp_ms",
   "batch_id",
@@ -93,21 +93,21 @@ function steady(value: unknown): unknown {
   );
 }
 
-/** Returns the JSON values of a text with one per line. */
+/** Parses a text that has one JSON value per line. */
 const valuesOf = (text: string): unknown[] =>
   text
     .split("\n")
     .filter((line) => line.trim() !== "")
     .map((line) => steady(JSON.parse(line)));
 
-/** Replaces numbers and texts, so that two runs of a command give the same lines. */
+/** Masks the numbers and string values in a command's output, so that two runs of the command give the same lines. */
 const shapeOf = (text: string): string[] =>
   text
     .trim()
     .split("\n")
     .map((line) => line.replaceAll(/"[^"]*"(?!:)|\d+/g, "_"));
 
-/** Runs samples on a new node, and checks what they print. */
+/** Runs the documentation's code samples on a new node, and checks what they print. */
 async function check(samples: readonly Sample[]): Promise<readonly string[]> {
   const outputs = await runSamples(samples);
   expect(outputs).toHaveLength(samples.length);
@@ -115,7 +115,7 @@ async function check(samples: readonly Sample[]): Promise<readonly string[]> {
     const { status = 1, printed = "", followed = "" } = outputs[i] ?? {};
     if (json !== undefined)
       expect({ script, replies: valuesOf(printed) }).toEqual({ script, replies: valuesOf(json) });
-    // A page may show how a command fails.
+    // A documentation page may show on purpose how a command fails.
     if (!json?.includes('"ok":false')) {
       expect({ script, status }).toEqual({ script, status: 0 });
       expect(printed).not.toContain('"ok":false');

@@ -128,7 +128,7 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
   });
 });
 
-/** Runs in the page and returns the lowest contrast between a text and its background. */
+/** A script that runs in the browser and returns the lowest contrast between a text on the page and its background. */
 const CONTRAST = `(() => {
   const canvas = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
   const channels = (color) => {

@@ -6,7 +6,7 @@ import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { spawnNode } from "../support/process/node.ts";
 
-/** Receives one datagram at the address in its argument, and prints it. Bun cannot receive datagrams of unix sockets. */
+/** A helper program that prints one datagram received at the address in its argument. Bun cannot receive Unix socket datagrams. */
 const RECEIVER = `
 import socket, sys
 receiver = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)

@@ -32,7 +32,7 @@ const FOR_DUCKDB: Readonly<Record<string, string>> = {
   "Which errors": 'select "user", status from visits where status >= 400 order by 1',
 };
 
-/** Deterministic events with few users, so that every question has an answer of several rows. */
+/** Creates test event `i`. The events have few distinct users, so that every example query returns several rows. */
 function eventOf(i: number): object {
   const mixed = Math.imul(i + 1, 2_654_435_761) >>> 0;
   const type = ["view", "view", "buy", "search"][mixed % 4];

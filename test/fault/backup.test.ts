@@ -39,7 +39,7 @@ const TOPIC = "kept";
 const DAMAGED = 12;
 const WRONG_ARGUMENTS = 64;
 
-/** A client that writes, commits and changes topics until it is stopped. Tracks acknowledged records by value. */
+/** A client that writes, commits offsets and changes topics until it is stopped. Tracks acknowledged records by value. */
 class Busy {
   readonly stored = new Map<string, number>();
   committed = -1;
@@ -87,7 +87,7 @@ class Busy {
 const logOf = async (url: string): Promise<string | null> =>
   (await call(url, `/broker/consume/${TOPIC}/r/0?limit=1`)).headers.get("ayder-log-id");
 
-/** Values of all readable records. After damaged records, continues at the offset that the node suggests. */
+/** Returns the values of all readable records. After damaged records, continues at the offset that the node suggests. */
 async function readWhole(url: string): Promise<readonly string[]> {
   const values: string[] = [];
   for (let offset = 0; ; ) {
@@ -218,7 +218,7 @@ test(
     }
     const file = join(path, "stopped.backup");
     expect((await run("backup", dataDir, file)).text).toContain("holds it");
-    // Damage can be skipped only in a segment that the manifest lists with its index.
+    // Wait for the segment's index: damage can be skipped only in a segment that the manifest lists as indexed.
     await waitUntil("the first segment has its index", () =>
       readManifest(new NodeFiles(dataDir)).segments.some(({ isDerived }) => isDerived),
     );

@@ -15,7 +15,7 @@ const MIB = 2 ** 20;
 const BIG_BYTES = 4.2 * GIB;
 const RECORD_BYTES = 150_000;
 const BATCH_RECORDS = 100;
-/** Number of concurrent batches. */
+/** Number of produce batches that the test sends concurrently. */
 const BATCHES_AT_ONCE = 4;
 setDefaultTimeout(300_000);
 const BIG_MS_MAX = 1_800_000;

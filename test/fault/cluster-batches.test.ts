@@ -47,7 +47,7 @@ test("concurrent writes are synced together on all nodes", async () => {
       few: true,
     });
   }
-  // Writes that were synced one by one would take much longer.
+  // Concurrent writes share syncs, so their throughput must be far above that of writes that are synced one by one.
   expect(perSecond).toBeGreaterThan(3 * (1000 / loneMs));
   console.log(
     `a lone write ${loneMs.toFixed(1)} ms, ${AT_ONCE} at once ${perSecond.toFixed(0)}/s, syncs ` +

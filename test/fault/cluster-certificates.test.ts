@@ -13,7 +13,7 @@ import { headersOf } from "../support/process/node-client.ts";
 const { CERTIFICATE_S = "45", RENEWALS = "2" } = process.env;
 const VALID_S = Number(CERTIFICATE_S);
 setDefaultTimeout(120_000 + Number(RENEWALS) * (VALID_S + 20) * 1000);
-/** Longest election on a busy machine. */
+/** Longest time that a leader election may take on a busy machine. */
 const ELECTION_MS_MAX = 8000;
 const ATTEMPT_MS_MAX = 2000;
 /** Time between two writes of a client. */
@@ -32,7 +32,7 @@ afterAll(() => {
   process.env["NODE_TLS_REJECT_UNAUTHORIZED"] = before;
 });
 
-/** Writes records one by one, and accepts only certificates that are currently valid. */
+/** A client that writes records one by one, and accepts only TLS certificates that are currently valid. */
 class StrictWriter {
   writes = 0;
   longestMs = 0;
@@ -71,7 +71,7 @@ class StrictWriter {
     }
   }
 
-  /** Returns undefined if the record is stored, otherwise the URL of the leader or the error. */
+  /** Sends one write. Returns undefined if the record is stored, otherwise the URL of the leader or the error. */
   async #write(url: string): Promise<string | undefined> {
     const reply = await fetch(`${url}/broker/topics/strict/produce?partition=0`, {
       method: "POST",

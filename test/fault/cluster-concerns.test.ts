@@ -1,4 +1,4 @@
-// The number of nodes that must have a write on disk before the reply, and the reply if they do not. Paused nodes keep
+// Tests write concerns: how many nodes must have a write on disk before the reply, and the reply if too few do. Paused nodes keep
 // their connections but sync nothing.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -14,7 +14,7 @@ import {
 
 setDefaultTimeout(300_000);
 const TOPIC = "concerns";
-/** Timeout of writes that cannot succeed in time. */
+/** Short timeout for writes that are expected to time out. */
 const SHORT_MS = 400;
 /** Timeout of writes that the running nodes must sync in time, even on a busy machine. */
 const SYNC_MS = 2000;
@@ -23,7 +23,7 @@ const LASTING_LEADER = { RF_HA_ELECTION_TIMEOUT_MS: String(3 * SYNC_MS) };
 /** With `ack=leader`, a majority may or may not have synced the write already. */
 const QUICK = expect.stringMatching(/^200 (true|false)$/);
 
-/** The result of a write as text. */
+/** Summarises the reply to a write as text: the HTTP status with `synced`, or with the error and the outcome. */
 const said = ({ status, fields }: Reply): string =>
   status === 200 ? `200 ${fields.synced}` : `${status} ${fields.error} ${fields.outcome}`;
 

@@ -23,10 +23,10 @@ import { runCommand, SMALL_SEGMENTS, within } from "../support/process/node.ts";
 const TEST_MS_MAX = 300_000;
 setDefaultTimeout(TEST_MS_MAX);
 const TOPIC = "damage";
-/** Exit status of `log_corrupt`. */
+/** Exit status of a node that stops because its log is corrupt (`log_corrupt`). */
 const CORRUPT = 3;
 
-/** Inverts a byte in the values of an entry. */
+/** Corrupts a log entry on disk by inverting a byte in its record values. */
 function damage(entry: EntryInFile | undefined): void {
   if (entry === undefined) throw new Error("There is no entry to damage");
   garble(entry.path, entry.position + entry.bytes - 100, 1);
@@ -85,7 +85,7 @@ test("a follower repairs a damaged sealed segment from a peer while it runs", as
   const metrics = await follower.haMetrics();
   expect(metrics.get("ayder_ha_repaired_entries_total")).toBe(repaired.entries as number);
   await whole(cluster);
-  // The repaired file must be correct: the next start finds no damage.
+  // The repaired segment file must be correct: the node finds no damage at its next start.
   await follower.kill("SIGKILL");
   const inspected = await runCommand(["inspect", follower.dataDir]);
   expect(inspected.code, inspected.output).toBe(0);
@@ -111,7 +111,7 @@ test("a follower with a damaged newest segment has no vote until a peer has repa
   expect(events).toContain("member_votes_again");
   expect(follower.lines.some(({ event }) => event === "data_quarantined")).toBe(false);
   expect(leader.lines.some(({ event }) => event === "fatal")).toBe(false);
-  // The next start must not report the damage again.
+  // The node must not report the repaired damage again at its next start.
   await follower.kill("SIGKILL");
   follower.start();
   await whole(cluster);

@@ -50,7 +50,7 @@ function thaw(disk: Mount): void {
   try {
     disk.stall(false);
   } catch {
-    // Unfreezing fails if the disk is not frozen, which is harmless.
+    // Unfreezing a file system fails if it is not frozen, which is harmless.
   }
 }
 
@@ -110,7 +110,7 @@ test.if(canMount("tmpfs"))(
     Bun.spawnSync(["dd", "if=/dev/zero", `of=${filler}`, "bs=64k"]);
     const leader = await cluster.leader();
 
-    // The follower can still fill its preallocated segments.
+    // Although its disk is full, the follower can still write into its preallocated segments.
     const value = "x".repeat(200_000);
     await cluster.until("the follower stores no more", async () => {
       expect((await write(leader, TOPIC, value)).fields).toMatchObject({ synced: true });
@@ -146,7 +146,7 @@ test.if(canFreeze)(
 
     disk.stall(true);
     const underWay = await write(own, TOPIC, "under way", { timeoutMs: 8000, key: "u" });
-    // The outcome is unknown if the write was already in the log, otherwise the write is refused.
+    // When the leader's disk stalls, a write that is already in the log has an unknown outcome. Otherwise the write is refused.
     const isUnknown = underWay.fields.outcome === "unknown";
     expect([503, 504]).toContain(underWay.status);
     expect(underWay.status === 504).toBe(isUnknown);

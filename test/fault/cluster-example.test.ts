@@ -1,4 +1,4 @@
-// Runs the three nodes of the documentation with the documented commands, except for the ports.
+// Runs the documentation's example of a three-node cluster with the documented commands, changing only the ports.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { symlinkSync } from "node:fs";
@@ -28,7 +28,7 @@ test.if(isAvailable("a built binary (npm run build)", program.length === 1))(
     symlinkSync(program[0] as string, join(path, "ayder"));
     const { PATH = "", HOME = "/" } = process.env;
 
-    // Use a process group: the nodes continue after their shell has ended, and end with the group.
+    // Use a process group: the nodes keep running after their shell has exited, and the test stops them by killing the group.
     const shell = Bun.spawn(["setsid", "sh", "-ec", script], {
       cwd: path,
       env: { PATH, HOME },

@@ -27,7 +27,7 @@ test("a node that missed acknowledged records is not elected, even with the high
   const leader = await cluster.leader();
   const other = cluster.running.find((node) => node !== leader) as ClusterNode;
 
-  // Start the node without the records before the other follower notices that the leader is gone.
+  // Start the follower that lacks the records before the up-to-date follower notices that the leader is gone.
   await leader.kill("SIGKILL");
   preferred.start();
   await cluster.until("somebody leads", () => cluster.leaderNow());
@@ -37,7 +37,7 @@ test("a node that missed acknowledged records is not elected, even with the high
   const first = [...preferred.newLines].find(({ event }) => event === "became_leader");
   const elected = other.lines.find(({ event }) => event === "became_leader");
   expect(elected).toBeDefined();
-  // The node may become the leader only after it has all records.
+  // The node that missed records may become the leader only after it has caught up with all of them.
   if (first !== undefined) expect(first.index).toBeGreaterThanOrEqual(50);
   await cluster.same();
   for (const node of cluster.running)
@@ -204,7 +204,7 @@ test("without a majority, nodes refuse writes, but answer local reads, and recov
     fields: { error: "no_quorum" },
   });
   expect(await valuesOf(leader, TOPIC)).toEqual(names("before", 3));
-  // The node cannot redirect its clients, so load balancers should use another one.
+  // A node without a quorum cannot redirect its clients, so it must report that it is not ready, for load balancers to skip it.
   await cluster.until("it is not ready", async () => !(await leader.isReady()));
 
   first?.start();

@@ -10,7 +10,7 @@ setDefaultTimeout(300_000);
 const TOPIC = "forwarded";
 const KILLS = Number(process.env["FORWARD_KILLS"] ?? 3);
 
-/** Passes each request to the next node. Like common load balancers, it skips nodes that refuse the connection. */
+/** A round-robin load balancer for the cluster. Like common load balancers, it skips nodes that refuse the connection. */
 function balance(cluster: Cluster): Bun.Server<unknown> {
   let turn = 0;
   return Bun.serve({
@@ -40,7 +40,7 @@ function balance(cluster: Cluster): Bun.Server<unknown> {
   });
 }
 
-/** Writes numbered records until `isOver`, each under its own key until it is stored. */
+/** Writes numbered records until `isOver`. Each record is retried with its own idempotency key until it is stored. */
 async function write(url: string, isOver: () => boolean) {
   const statuses = new Set<number>();
   let stored = 0;

@@ -25,12 +25,12 @@ const added = (node: ClusterNode) => ({
   priority: 100,
 });
 
-/** Waits until a learner has all entries, according to the documented metric. */
+/** Waits until a learner has caught up with the leader's log, according to the documented lag metric. */
 async function caughtUp(cluster: Cluster, node: ClusterNode): Promise<void> {
   const leader = await cluster.leader();
   const there = (await leader.haMetrics()).get("ayder_ha_commit_index") ?? 0;
   await cluster.until(`${node.id} has caught up`, async () => {
-    // A small lag is not sufficient: with a short log, it is small from the start.
+    // Check the learner's applied index, too: with a short log, its replication lag is small from the start.
     const applied = (await node.haMetrics()).get("ayder_ha_applied_index") ?? 0;
     const metrics = await leader.haMetrics();
     const lag = metrics.get(`ayder_ha_peer_lag_entries{peer="${node.id}"}`);
@@ -116,7 +116,7 @@ test("a fourth node can join and replace another one while clients write, withou
       cluster.nodes.filter((node) => node !== leaving).map(({ id }) => [id, "voter"]),
     ),
   );
-  // The new node votes: with it and one other node, a third one may fail.
+  // The new node counts as a voter: it forms a quorum with one other node, so the third node may fail.
   const third = cluster.nodes.find((node) => ![leader, leaving, fourth].includes(node));
   await third?.kill("SIGKILL");
   expect((await write(await cluster.leader(), "bulk", "x")).fields).toMatchObject({

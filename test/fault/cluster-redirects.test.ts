@@ -13,7 +13,7 @@ import {
 setDefaultTimeout(300_000);
 const TOPIC = "redirects";
 
-/** All routes that change data, with and without a query. */
+/** All HTTP routes that change data, with and without a query string. */
 const WRITES: readonly (readonly [method: "POST" | "DELETE", path: string, body: unknown])[] = [
   ["POST", `/broker/topics/${TOPIC}/produce`, "value"],
   ["POST", `/broker/topics/${TOPIC}/produce?partition=0`, "value"],

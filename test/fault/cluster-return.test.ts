@@ -1,4 +1,4 @@
-// Nodes that rejoin with all, some or none of their data. The operator only has to start them.
+// Tests nodes that rejoin their cluster with all, some or none of their data. The operator only has to start them.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync } from "node:fs";
@@ -20,7 +20,7 @@ import { call } from "../support/process/node-client.ts";
 setDefaultTimeout(300_000);
 const TOPIC = "return";
 
-/** Log indexes on a node's disk, in the order of its files. */
+/** The indexes of the log entries on a node's disk, in the order of its segment files. */
 const indexesOn = (node: ClusterNode): readonly number[] =>
   storedWrites(node.dataDir).flatMap(({ entries }) => entries.map(({ index }) => index));
 
@@ -109,7 +109,7 @@ test("a node that is re-synced with files answers all linearizable reads complet
   let shown = 0;
   const read = async (): Promise<void> => {
     while (!isFull) {
-      // Fails if the reply takes a second longer than its timeout.
+      // Abort the read if the reply takes a second longer than the request's own timeout.
       const init = { signal: AbortSignal.timeout(6000), keepalive: false };
       const reply = await call(follower.url, path, init).catch((error: unknown) => {
         if (isRefused(error)) return undefined;

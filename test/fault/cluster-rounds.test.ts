@@ -1,5 +1,5 @@
 // Injects faults into a cluster of processes, round after round, while clients write and read: nodes are killed, paused,
-// wiped and isolated, and others create backups. After each round, the cluster must recover without intervention. No
+// wiped and isolated, and other nodes create backups. After each round, the cluster must recover without intervention. No
 // acknowledged record may be lost, duplicated or moved, reads must be as current as requested, and all nodes must have the
 // same state. `ROUNDS=100` runs longer; `NODES=5` and `TLS=1` change the cluster.
 
@@ -21,15 +21,15 @@ const { ROUNDS: ROUNDS_TEXT = "5", SEED = "1", NODES: NODES_TEXT = "3" } = proce
 const { STOP_MS: STOP_MS_TEXT = "5000" } = process.env;
 const ROUNDS = Number(ROUNDS_TEXT);
 const NODES = Number(NODES_TEXT);
-/** Duration of a pause or of an isolation. */
+/** How long an injected fault pauses a node or isolates it from the network. */
 const STOP_MS = Number(STOP_MS_TEXT);
 const CUT_MS = Math.min(STOP_MS, 2000);
 const ROUND_MS_MAX = 90_000;
 setDefaultTimeout(ROUND_MS_MAX * (ROUNDS + 1));
-/** Number of rounds after which the test reads all records on every node, instead of only new ones on one node. */
+/** Every this many rounds, the test reads all records on every node, instead of only the new records on one node. */
 const WHOLE_ROUNDS = 10;
 const WRITES = 60;
-/** Number of rounds after which a node is backed up while clients write. */
+/** Every this many rounds, the test backs up a node while clients write. */
 const BACKUP_ROUNDS = 4;
 
 /** A fault to inject into the cluster. The fault ends by itself, but the cluster may still have to recover. */
@@ -46,11 +46,11 @@ interface Round {
   readonly leader: ClusterNode;
   readonly follower: ClusterNode;
   readonly random: Prng;
-  /** Reports when a leader was killed. */
+  /** Called with the time at which an injected fault killed the leader. */
   readonly died: (atMs: number) => void;
 }
 
-/** Waits while the load continues. */
+/** Waits for some milliseconds while the clients keep the cluster under load. */
 const pass = (milliseconds: number): Promise<void> => Bun.sleep(milliseconds);
 
 const FAULTS: readonly Fault[] = [
@@ -180,7 +180,7 @@ async function backUp(node: ClusterNode): Promise<"verified" | "not finished"> {
       tokenOf(node.url),
       "--json",
     ]);
-    // The fault may interrupt the backup, but a complete one must be valid.
+    // An injected fault may interrupt the backup, but a backup that completes must be valid.
     if (taken.code !== 0) return "not finished";
     const restored = await runCommand(["restore", file, join(path, "restored"), "--json"]);
     expect({ ...restored, of: node.id }).toMatchObject({ code: 0 });
@@ -190,7 +190,7 @@ async function backUp(node: ClusterNode): Promise<"verified" | "not finished"> {
   }
 }
 
-/** Returns all faults in random order before any of them repeats. */
+/** Draws the faults to inject in random order. Every fault is drawn once before any fault repeats. */
 class Bag {
   readonly #random: Prng;
   #left: Fault[] = [];
@@ -212,8 +212,8 @@ test(`${NODES} nodes recover from ${ROUNDS} rounds of kills, pauses, partitions 
     hasFastElections: true,
     nodes: NODES,
     network: canCut ? "namespaces" : "loopback",
-    // Small segments fill quickly, so a lagging node is re-synced with files. Enough segments are kept for the watch of
-    // keys, which resumes once per round.
+    // Small segments fill quickly, so a lagging node is re-synced by file transfer. Enough segments are kept for the client that
+    // watches the key-value store and resumes once per round.
     env: { ...SMALL_SEGMENTS, RF_HA_CATCH_UP_BYTES: "1048576", RF_SEGMENTS_KEPT: "20" },
   });
   await using load = new ClusterLoad(cluster, {

@@ -17,7 +17,7 @@ setDefaultTimeout(START_MS_MAX * STARTS);
 const PRIORITY_MAX = 100;
 const PRIORITY_STEP = 10;
 
-/** Certificates as in many guides: RSA, with the node's name only as the common name. */
+/** Creates TLS certificates as many guides describe them: RSA, with the node's name only as the common name. */
 function plainCertificates(ids: readonly string[]) {
   const path = testDirectory();
   const script = `
@@ -56,9 +56,9 @@ async function startAndUse(nodes: number, isTls: boolean, start: number): Promis
     }),
   });
   const first = cluster.node(0);
-  // The order of the starts must not affect which node leads.
+  // The order in which the nodes start must not affect which node becomes the leader.
   for (let i = 0; i < nodes; i++) cluster.node((i + start) % nodes).start();
-  // The time to load the processes does not count.
+  // Measure only from when all nodes listen: the startup time of the processes does not count.
   await Promise.all(cluster.nodes.map((node) => node.line("listening")));
   const startedMs = performance.now();
   await cluster.until("node1 takes writes", () => first.takesWrites());

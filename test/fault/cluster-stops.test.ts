@@ -12,7 +12,7 @@ import { SMALL_SEGMENTS } from "../support/process/node.ts";
 const TEST_MS_MAX = 300_000;
 setDefaultTimeout(TEST_MS_MAX);
 const TOPIC = "stops";
-/** How often a leader is stopped under load, and the time limit for the next write. Tighten both on an idle machine. */
+/** How many times a leader is stopped under load, and the time limit for the next write. Tighten both on an idle machine. */
 const STOPS = Number(process.env["STOPS"] ?? 1);
 const NEXT_WRITE_MS_MAX = Number(process.env["NEXT_WRITE_MS"] ?? 8000);
 const TAIL = `GET /broker/tail/${TOPIC}/0?offset=0 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer dev\r\n\r\n`;

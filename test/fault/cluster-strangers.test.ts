@@ -1,5 +1,5 @@
-// Connections of non-members: nothing that they send to the port for peers reaches the log, and the node logs who was
-// refused and why.
+// Tests connections from non-members of a cluster: nothing that they send to a node's peer port reaches the log, and the node
+// logs who was refused and why.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createLogger } from "../../src/lib/logger.ts";
@@ -19,7 +19,7 @@ setDefaultTimeout(300_000);
 const TOPIC = "strangers";
 const SECRET = "the secret that the nodes have";
 
-/** Impersonates a node with the given credentials, and sends a higher term and log entries. */
+/** Impersonates a cluster node with the given credentials, and sends a higher Raft term and log entries. */
 function pretend(
   node: ClusterNode,
   as: ClusterNode,
@@ -54,7 +54,7 @@ function pretend(
   };
 }
 
-/** Sends raw bytes to the port for peers, and waits until the connection is closed. */
+/** Sends raw bytes to a node's peer port, and waits until the connection is closed. */
 async function raw(node: ClusterNode, bytes: Uint8Array): Promise<void> {
   let isClosed = false;
   const socket = await Bun.connect({
@@ -72,7 +72,7 @@ async function raw(node: ClusterNode, bytes: Uint8Array): Promise<void> {
   await waitUntil("the stranger is turned away", () => isClosed, 10_000);
 }
 
-/** 200 bytes that look like a frame: a length, a correct checksum and random data. */
+/** Creates 200 bytes that look like a frame of the peer protocol: a length, a correct checksum and random data. */
 function forgedFrame(): Uint8Array {
   const bytes = new Uint8Array(200);
   crypto.getRandomValues(bytes);
@@ -113,7 +113,7 @@ test.each([
       await raw(node, Buffer.from("POST /broker/topics HTTP/1.1\r\nhost: a\r\n\r\n{}"));
       expect(await node.line("peer_refused")).toMatchObject({ peer: "stranger" });
       const others = await makeAuthority([absent.id]);
-      // A node with a valid id but a wrong secret, or with a certificate of another authority.
+      // The attacker has a valid node id, but a wrong cluster secret or a certificate of another authority.
       await using _ = pretend(node, absent, {
         tls: isTls ? others.pathsOf(absent.id) : undefined,
         secret: isTls ? undefined : "a secret that they do not have",
@@ -135,7 +135,7 @@ test.each([
   },
 );
 
-// With certificates, nodes do not check secrets, so these tests never use TLS.
+// With TLS certificates, nodes do not check the cluster secret, so the tests of wrong secrets never use TLS.
 test("a node with a wrong secret or of another cluster is never ready and does not disturb the members", async () => {
   await using cluster = await startCluster({ isTls: false, env: { RF_HA_SECRET: SECRET } });
   await makeTopic(cluster, TOPIC);

@@ -39,7 +39,7 @@ async function previousCluster(): Promise<{ cluster: Cluster; load: ClusterLoad 
   return { cluster, load };
 }
 
-/** Replaces the program of a node while the others continue. */
+/** Restarts one node with another Ayder binary while the other nodes keep running. */
 async function replace(
   { cluster, load }: { cluster: Cluster; load: ClusterLoad },
   node: ClusterNode,
@@ -94,7 +94,7 @@ testWithPrevious(
 
     const upgraded = await cluster.followers();
     for (const node of upgraded) await replace(running, node, undefined);
-    // The new leader must not write anything that old nodes cannot read.
+    // An upgraded leader must not write anything that nodes of the previous release cannot read.
     const old = await cluster.leader();
     await cluster.transfer(upgraded[0]);
     await cluster.leader(upgraded);

@@ -1,5 +1,5 @@
-// Damage on the disk: in data that was provably durable it stops the node without any change. After that point it is a
-// torn write, which was never acknowledged and is removed.
+// Tests corruption on disk. Damage to data that was provably durable stops the node, which changes no file. Damage after that
+// data counts as a torn write, which was never acknowledged and is removed.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync } from "node:fs";
@@ -31,7 +31,7 @@ const RECORDS = 50;
 const PROOF_ATTEMPTS = 20;
 const ENTRY_HEADER_BYTES = 56;
 
-/** Writes records one by one, so that each is an entry. */
+/** Writes records one by one, so that each record gets its own log entry. */
 async function write(node: RunningNode, count: number, bytes: number): Promise<void> {
   await createTopic(node.url, TOPIC, 1);
   for (let i = 0; i < count; i++) {
@@ -41,8 +41,8 @@ async function write(node: RunningNode, count: number, bytes: number): Promise<v
 }
 
 /**
- * Kills a node right after a reply, until no later write frame marks the last write as synced. The next start must then
- * treat that write as possibly torn.
+ * Kills a node right after a reply, and retries until no later write frame in the log marks the last write as synced. The
+ * node's next start must then treat that write as possibly torn.
  */
 async function killBeforeProof(dataDir: string): Promise<{
   readonly last: StoredWrite;

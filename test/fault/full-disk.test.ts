@@ -24,7 +24,7 @@ const PARTITIONS = 2;
 const DISK_MIB = 192;
 const SETTINGS = { ...SMALL_SEGMENTS, RF_WRITE_TIMEOUT_MS: "1000" };
 const LINES_MAX = 40;
-/** Longer than the interval at which the node checks the free space. */
+/** A wait that is longer than the interval at which the node checks its free disk space. */
 const LOOK_MS = 5000;
 const ROOM_MS_MAX = 4 * LOOK_MS;
 
@@ -34,7 +34,7 @@ function newLoad(): { readonly load: Load; readonly oracle: LogOracle } {
   return { load: new Load({ ...shape, random: new Prng(3), oracle }), oracle };
 }
 
-/** Creates a large file that does not belong to the node. */
+/** Uses up disk space with a large file that does not belong to the node. */
 function occupy(path: string, mebibytes: number): string {
   const file = join(path, "foreign");
   Bun.spawnSync(["fallocate", "-l", `${mebibytes}M`, file]);
@@ -158,7 +158,7 @@ for (const kind of KINDS) {
     using disk = mount(kind, 32);
     const path = disk?.path ?? "";
     fill(path);
-    // Too little space for the first segment, but enough for all other files.
+    // Leave too little disk space for the node's first segment, but enough for all its other files.
     Bun.spawnSync(["truncate", "-s", "-2M", join(path, "filler")]);
 
     const refused = await refusedStart({ dataDir: join(path, "data") });
@@ -172,7 +172,7 @@ for (const kind of KINDS) {
     async () => {
       using disk = mount(kind, DISK_MIB);
       const path = disk?.path ?? "";
-      // Leave less than the reserve, which is an eighth of the volume.
+      // Leave less free disk space than the node's reserve, which is an eighth of the volume.
       const foreign = occupy(path, freeMebibytes(path) - 16);
       await using node = await startNode({ dataDir: join(path, "data"), env: SETTINGS });
       await createTopic(node.url, "other", 1);
@@ -201,7 +201,7 @@ test.if(canMount("tmpfs"))(
       await using node = await startNode({ dataDir, env: SETTINGS });
       await createTopic(node.url, TOPIC, PARTITIONS);
       await createTopic(node.url, "other", 1);
-      // Until the next check of the free space, the node accepts more than its segments can hold.
+      // Until its next check of the free disk space, the node accepts more writes than its preallocated segments can hold.
       fill(path);
       replies = await sendAll(node);
       while (!replies.some(({ status }) => status === 504)) {
@@ -246,7 +246,7 @@ test.if(canMount("btrfs"))(
     fill(disk.path);
     await waitUntil("records are refused", () => isRefused(node));
 
-    // Each commit is of a new group: repeating one that succeeded would write nothing.
+    // Each offset commit uses a new consumer group, because repeating a successful commit would write nothing.
     let groups = 0;
     const later = (): Promise<number> => {
       groups += 1;

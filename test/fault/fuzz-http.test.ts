@@ -1,4 +1,4 @@
-// The HTTP fuzzer with short settings: no request hangs, runs twice or gets another reply, and the node ends in its
+// A short run of the HTTP fuzzer: no request hangs, runs twice or gets another request's reply, and the node ends in its
 // initial state. For a long run: `FUZZ_REQUESTS=1000000 FUZZ_SEED=7`, or test/fault/fuzz-http.ts.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -9,7 +9,7 @@ import { startNode } from "../support/process/node.ts";
 const { FUZZ_REQUESTS = "3000", FUZZ_SEED = "1" } = process.env;
 const REQUESTS = Number(FUZZ_REQUESTS);
 setDefaultTimeout(240_000 + REQUESTS * 20);
-/** Allowed memory growth while caches fill up. */
+/** Allowed growth of the fuzzed node's memory while its caches fill up. */
 const GROWTH_MIB_MAX = 150;
 const DESCRIPTORS_MAX = 20;
 

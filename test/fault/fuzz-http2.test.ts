@@ -1,4 +1,4 @@
-// The HTTP/2 fuzzer with short settings: the node continues, answers normal clients, and ends in its initial state. For a
+// A short run of the HTTP/2 fuzzer: the node keeps running, answers normal clients, and ends in its initial state. For a
 // long run: `FUZZ_STORIES=20000 FUZZ_SEED=7`, or test/fault/fuzz-http2.ts.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -10,9 +10,9 @@ import { startNode } from "../support/process/node.ts";
 const { FUZZ_STORIES = "500", FUZZ_SEED = "1" } = process.env;
 const STORIES = Number(FUZZ_STORIES);
 setDefaultTimeout(240_000 + STORIES * 40);
-/** Allowed memory growth while caches fill up. */
+/** Allowed growth of the fuzzed node's memory while its caches fill up. */
 const GROWTH_MIB_MAX = 150;
-/** Peak memory: an unread tail uses 128 KiB, and a connection can have 256 of them. */
+/** Limit for the node's peak memory: a streaming read that the client ignores uses 128 KiB, and a connection can have 256. */
 const PEAK_MIB_MAX = 1024;
 const DESCRIPTORS_MAX = 20;
 

@@ -10,7 +10,7 @@ import { resident } from "../support/process/resources.ts";
 setDefaultTimeout(300_000);
 const { IDLE_CONNECTIONS = "2000" } = process.env;
 const CONNECTIONS = Number(IDLE_CONNECTIONS);
-/** Number of connections that are opened concurrently. The queue of the listener would drop more. */
+/** Maximum number of connections that are opened concurrently. More would overflow the node's listen backlog. */
 const OPENING_MAX = 200;
 const GROWTH_MIB_MAX = 60;
 

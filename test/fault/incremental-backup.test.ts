@@ -1,4 +1,4 @@
-// Incremental backups of a running node: the data that they omit is in the earlier ones, even if the node has moved or
+// Incremental backups of a running node: the data that they omit is in the earlier backups, even if the node has moved or
 // removed it. A missing or damaged earlier backup is refused, and the next increment contains its data again.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -87,7 +87,7 @@ test("each increment contains what the earlier backups lack, also after reclaime
   expect(increments[0]).toBe(0);
   for (const bytes of increments.slice(1)) expect(bytes).toBeGreaterThan(500_000);
 
-  // A backup of the stopped node's directory can use the same earlier files.
+  // An incremental backup of the stopped node's directory can build on the same earlier backup files.
   const last = join(path, "last.backup");
   const taken = await run("backup", dataDir, last, "--json", "--since", previous ?? "");
   expect(taken.code, taken.text).toBe(0);
@@ -141,7 +141,7 @@ test("a missing or different earlier backup is refused, and the next increment c
   await using other = await startNode({ dataDir: again, env: SMALL_SEGMENTS });
   await expectKept(other.url, TOPIC, stored);
 
-  // A changed bit in an earlier backup is reported with its position, and the directory stays empty.
+  // A restore reports a flipped bit in an earlier backup with its position, and leaves the target directory empty.
   const bytes = readFileSync(join(elsewhere, "1"));
   bytes[1_000_000] = (bytes[1_000_000] as number) ^ 1;
   writeFileSync(first, bytes);

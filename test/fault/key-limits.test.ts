@@ -1,5 +1,5 @@
-// Limits for keys: a put above a limit names the limit, loses no stored key, and succeeds once there is space. Limits
-// above the available memory are refused at the start.
+// Limits of the key-value store: a put above a limit names the limit, loses no stored key, and succeeds once there is space. Limits
+// above the available memory are refused at startup.
 
 import { expect, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";
@@ -21,7 +21,7 @@ async function reply(url: string, path: string, init: RequestInit = {}): Promise
 const put = (url: string, key: string, value: string): Promise<Reply> =>
   reply(url, `/kv/app/${key}`, { method: "POST", body: value });
 
-/** Puts keys until one is refused, and returns the stored ones. */
+/** Puts keys into the key-value store until a put is refused, and returns the stored keys. */
 async function fill(url: string, value: (i: number) => string, most: number) {
   const stored = new Map<string, string>();
   for (let i = 0; i <= most; i++) {
@@ -65,7 +65,7 @@ for (const { variable, limit, value, least } of [
     await using node = await startNode({ dataDir, env });
     await expectStored(node.url, stored);
     expect((await put(node.url, "another", value(0))).status).toBe(503);
-    // Existing keys can change, and a deletion makes space.
+    // In the full key-value store, existing keys can still be updated, and deleting a key frees space.
     expect(await put(node.url, "key0", value(1))).toMatchObject({ status: 200 });
     const gone = await reply(node.url, "/kv/app/key1", { method: "DELETE" });
     expect(gone.status).toBe(200);
@@ -78,7 +78,7 @@ for (const { variable, limit, value, least } of [
 
 test("a key limit above the memory of the machine is refused at the start with a possible value", async () => {
   const dataDir = testDirectory();
-  // More than two terabytes, which the settings allow but no test machine has.
+  // Key-value limits that need more than two terabytes of memory, which the settings allow but no test machine has.
   for (const [variable, value] of [
     ["RF_SHARED_ENTRIES", "4000000000"],
     ["RF_KV_BYTES", String(2 ** 40)],

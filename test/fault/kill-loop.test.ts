@@ -14,13 +14,13 @@ const { KILL_ROUNDS = "6", KILL_SEED = "1" } = process.env;
 const ROUNDS = Number(KILL_ROUNDS);
 const ROUND_MS_MAX = 30_000;
 setDefaultTimeout(ROUND_MS_MAX * (ROUNDS + 1));
-/** Number of rounds after which the test reads all records instead of only new ones. */
+/** Every this many rounds, the test reads all records instead of only the new ones. */
 const WHOLE_ROUNDS = 10;
 const PARTITIONS = 4;
 const TOPIC = "kills";
 
 const WORKER = { ...SMALL_SEGMENTS, RF_DISK: "worker" };
-/** Mostly small segments, because a large one takes many rounds to fill. */
+/** The node settings of the kill test: mostly small segments, because a large segment takes many rounds to fill. */
 const SETTINGS: readonly Readonly<Record<string, string>>[] = [
   ...[SMALL_SEGMENTS, WORKER, SMALL_SEGMENTS, WORKER, SMALL_SEGMENTS, SMALL_SEGMENTS, WORKER],
   ...[SMALL_SEGMENTS, SMALL_SEGMENTS, WORKER, SMALL_SEGMENTS, { RF_SEGMENT_BYTES: "17825792" }],

@@ -43,7 +43,7 @@ test.skipIf(process.platform !== "linux")(
     await Bun.sleep(300);
     const first = [...served];
 
-    // The client of the test is still connected. Its writes need new segments and therefore file descriptors.
+    // The test's own client is still connected. Its writes make the node create segments, which needs file descriptors.
     const writes = [];
     for (let i = 0; i < 30; i++)
       writes.push((await produce(node.url, { topic: "t" }, "x".repeat(200_000))).status);
@@ -88,7 +88,7 @@ test.skipIf(process.platform !== "linux").each(["0", "2"])(
     await connect(350);
     await waitUntil("the first clients are served", () => served >= sockets.length);
 
-    // The kernel completes connections for a frozen node, which then accepts them all before it counts again.
+    // The kernel completes connections for a paused node, which then accepts them all before it checks its connection limit again.
     process.kill(node.pid, "SIGSTOP");
     await connect(450);
     process.kill(node.pid, "SIGCONT");

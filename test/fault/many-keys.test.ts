@@ -1,4 +1,4 @@
-// Hundreds of writes with idempotency keys share one entry, whose commands exceed their initial buffer.
+// Tests hundreds of writes with idempotency keys that share one log entry, whose commands outgrow their initial buffer.
 
 import { expect, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";

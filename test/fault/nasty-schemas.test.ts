@@ -71,7 +71,7 @@ async function ask(kind: Kind, body: object, limitMs = LIMIT_MS): Promise<Answer
   return { status: reply.status, error, text, ms: performance.now() - startMs, workMs };
 }
 
-/** A request that decodes the record at an offset. */
+/** Builds a request that makes the node decode the record at `offset`. */
 function requestFor(kind: Kind, offset: number, decode: object): object {
   const source = { topic: "t", offset, limit: 1, decode };
   if (kind === "query") return { source, transform: { left_fields: [], emit_rows: 10 } };
@@ -87,7 +87,7 @@ function requestFor(kind: Kind, offset: number, decode: object): object {
 
 function expectRefused(answer: Answer, { name, errors }: Pick<NastyCase, "name" | "errors">): void {
   const shown = `${name}: ${answer.text.slice(0, 300)}`;
-  // On a busy machine, the request may time out before it reaches another limit.
+  // On a busy machine, the request may reach its time limit before the limit that the test expects.
   const isLate = !isQuiet && answer.text.includes('"limit":"time_ms"');
   if (!isLate) expect(errors as readonly string[], shown).toContain(answer.error);
   expect(answer.status, shown).toBeWithin(400, 500);
@@ -102,7 +102,7 @@ const OBJECTS = 16_000_000;
 const single = (type: unknown) => ({ type: "record", name: "R", fields: [{ name: "f", type }] });
 const listOf = (count: number): Uint8Array => {
   const list = new Uint8Array(count + 5);
-  // The number of items as a zigzag varint.
+  // An Avro array starts with its number of items, as a zigzag varint.
   for (let i = 0, rest = 2 * count; i < 4; i++, rest >>>= 7)
     list[i] = (rest & 127) | (i < 3 ? 128 : 0);
   return list;
@@ -194,7 +194,7 @@ const MANY: readonly (readonly [kind: Kind, request: (source: object) => object]
 const MANY_RECORDS = 5000;
 const LIST = { type: "avro", schema: single({ type: "array", items: "null" }), on_error: "fail" };
 
-/** Stores lists of 60,000 nulls. */
+/** Produces `count` records that are each a list of 60,000 nulls. */
 async function storeLists(topic: string, count: number): Promise<void> {
   await post("/broker/topics", JSON.stringify({ name: topic, partitions: 1 }));
   const record = Buffer.from([0xc0, 0xa9, 0x07, 0]);
@@ -224,7 +224,7 @@ test("a complete reply arrives as a whole, although its client reads on after th
   await storeLists("rows", 100);
   const source = { topic: "rows", decode: LIST };
   const body = JSON.stringify({ source, transform: { left_fields: [], emit_rows: 100 } });
-  // A busy machine needs more time for the same query.
+  // The query's timeout is only a starting value: a busy machine needs more time for the same query.
   let timeoutMs = 1000;
   let socket = await begin(body, timeoutMs);
   while (socket === undefined) {

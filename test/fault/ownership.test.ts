@@ -38,7 +38,7 @@ test("after SIGKILL, no process answers and the directory can be opened immediat
 
 test("a node is a single process, so killing it leaves no other process behind", async () => {
   const dataDir = testDirectory();
-  // `sh` starts the node in the background, prints its process id and is killed. Then the test kills this process id.
+  // `sh` starts the node in the background and prints the node's process id. The test kills `sh`, and then the node by that id.
   const script = `"$@" 2>/dev/null & echo $!; wait`;
   const shell = Bun.spawn(
     ["sh", "-c", script, "sh", ...program, "--port", "0", "--data", dataDir],
@@ -58,7 +58,7 @@ test("a node is a single process, so killing it leaves no other process behind",
   shell.kill("SIGKILL");
   await shell.exited;
   process.kill(pid, "SIGKILL");
-  // The process may remain as a zombie for a while, which has no command line.
+  // The killed node may remain as a zombie process for a while. A zombie has no command line.
   const cmdline = (): Promise<string> => Bun.file(`/proc/${pid}/cmdline`).text();
   await waitUntil("it has ended", async () => (await cmdline().catch(() => "")) === "");
   await using node = await startNode({ dataDir });

@@ -21,13 +21,13 @@ const ROUNDS = Number(POWER_ROUNDS);
 const CLUSTER_ROUNDS = Number(POWER_CLUSTER_ROUNDS);
 const ROUND_MS_MAX = 60_000;
 setDefaultTimeout(ROUND_MS_MAX * (ROUNDS + 1));
-/** Number of rounds before the test continues with an empty disk. */
+/** Number of power failure rounds after which the test continues with an empty disk. */
 const ROUNDS_PER_DISK = 50;
 const DISK_MIB = 256;
 const PARTITIONS = 4;
 const TOPIC = "power";
 const CUT_DELAY_MS_MAX = 30;
-/** Time to wait for the next flush, at which the scheduled power cut happens. */
+/** Time to wait for the disk's next flush, at which the scheduled power cut happens. */
 const FLUSH_MS = 20;
 
 const SETTINGS: readonly Readonly<Record<string, string>>[] = [
@@ -36,7 +36,7 @@ const SETTINGS: readonly Readonly<Record<string, string>>[] = [
   { ...SMALL_SEGMENTS, RF_DISK: "worker" },
 ];
 
-/** Runs several rounds on one disk. Returns the faults, the number of acknowledged records and the losses of the disk. */
+/** Runs several power failures on one disk. Returns the violations, the number of acknowledged records and what the disk lost. */
 async function lifetime(rounds: number, random: Prng, command: readonly string[]) {
   await using disk = await powerMount(DISK_MIB);
   const dataDir = join(disk.path, "data");
@@ -89,7 +89,7 @@ test.if(hasPowerCuts && hasTools("unshare"))(
 
     await disk.restore();
 
-    // The journal may have committed the name of the file, but not its data.
+    // The file system's journal may have committed the name of the file, but not its data.
     expect(existsSync(file) ? readFileSync(file, "utf8") : "").not.toContain("page cache");
     writeFileSync(file, "the file system is writable");
   },
@@ -120,7 +120,7 @@ test.skipIf(!hasPowerCuts)(
   async () => {
     await using build = await syncless();
     const random = new Prng(Number(POWER_SEED));
-    // Without syncs, the node may also fail to start.
+    // A build that never syncs may also fail to start after a power failure.
     const found = await lifetime(10, random, build.command).then(
       ({ faults }) => faults,
       (error: unknown) => [String(error)],
@@ -160,7 +160,7 @@ test.skipIf(!hasPowerCuts)(
         const when = random.chance(0.3) ? "now" : "flush";
         for (const disk of disks) disk.cut(when, kind, random.below(2 ** 31));
         await Bun.sleep(FLUSH_MS);
-        // Cut the power of the nodes that were not flushing. The delay is too short for a client to notice.
+        // Cut the power of the nodes whose disks did not flush in time. They fail too soon after the other nodes for a client to notice.
         for (const disk of disks) disk.cut("now", kind, 0);
         await Promise.all(cluster.nodes.map((node) => node.kill()));
         for (const disk of disks) await disk.restore();

@@ -9,7 +9,7 @@ const REQUESTS = 200;
 const directory = temporaryDirectory();
 afterAll(directory.clean);
 
-/** The files that were counted for most requests. Background work is rarer. */
+/** The source files that most of the traced produce requests ran through. Files of background work occur less often. */
 const usualFiles = (counts: Record<string, number>): string[] =>
   Object.keys(counts).filter((file) => (counts[file] ?? 0) > REQUESTS / 2);
 

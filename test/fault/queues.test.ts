@@ -10,7 +10,7 @@ const { JOBS = "3000", KILLS = "2", WORKERS = "12" } = process.env;
 const jobs = Number(JOBS);
 const TIMEOUT_MS = 120_000 + jobs * 20 + Number(KILLS) * 20_000;
 setDefaultTimeout(TIMEOUT_MS);
-/** Share of the leases that a worker abandons, as if it had died. */
+/** Fraction of the message leases that a queue worker abandons, as if it had died. */
 const DEATHS = 0.03;
 const ASK_MS_MAX = 5000;
 
@@ -20,7 +20,7 @@ interface Reply {
   readonly json: any;
 }
 
-/** Sends requests to whichever node takes them. */
+/** A test client that sends each request to whichever node of the cluster accepts it. */
 class Caller {
   readonly #cluster: Cluster;
   #node = 0;
@@ -29,7 +29,7 @@ class Caller {
     this.#cluster = cluster;
   }
 
-  /** Sends one request; undefined when there was no answer, and its outcome is unknown. */
+  /** Sends one request. Returns undefined if there was no reply, in which case the request's outcome is unknown. */
   async try(path: string, body: object, method = "POST"): Promise<Reply | undefined> {
     const { url } = this.#cluster.node(this.#node % 3);
     try {
@@ -159,7 +159,7 @@ test("leases, results and dead letters outlive a SIGKILL of all nodes at once", 
   await cluster.ready();
 
   const rest = [...(await lease(10, 60_000)), ...(await lease(10, 60_000))];
-  // The retry may still be in its backoff when the new message is delivered.
+  // The retried message may still be in its backoff when the new message is delivered.
   expect(Object.fromEntries(rest.map(({ value, attempt }) => [value, attempt]))).toEqual({
     left: 2,
     new: 1,

@@ -96,13 +96,13 @@ test("a topic with a limit of 2 MiB stays small while 60 MiB pass through it, an
       kept.push(value);
       peak = Math.max(peak, bytesOf(dataDir));
     }
-    // The node is usually reclaiming space at this moment.
+    // Wait for a varying time, so that the kill usually hits the node while it is reclaiming disk space.
     await Bun.sleep((round * 137) % 700);
     await node.kill("SIGKILL");
   }
   await using node = await startNode({ dataDir, env: ENV });
   await compact(node.url);
-  // The retention limit of 2 MiB plus a partly used file, a kept segment, the active segment and the preallocated one.
+  // Allowed directory size: the 2 MiB retention limit, a partly used file, a kept segment, the active and the preallocated segment.
   const small = 8 * MIB;
   const bytes = await waitUntil(
     "the directory is small",
@@ -145,7 +145,7 @@ test("retention by age removes no younger records after a restart, and retention
   await using node = await startNode({ dataDir, env: ENV });
   const aged = await readAll(node.url, "aged", 0);
   expect(aged.map(({ value }) => value)).toEqual(Array.from({ length: 10 }, (_, i) => `aged ${i}`));
-  // The first file contained the creation of the topic. Retention never removes the newest records.
+  // The first log file contained the command that created the topic. Retention never removes the newest records.
   const from = await startOffset(node.url, "sized");
   expect(from).toBe(9 * BATCH_RECORDS);
   const pages: string[] = [];

@@ -15,7 +15,7 @@ const RECORDS = 400;
 const RECORD_BYTES = 8000;
 const env = SMALL_SEGMENTS;
 
-/** Creates a directory with several log files whose node was killed. */
+/** Creates the data directory of a killed node, with several log files. */
 async function written(): Promise<string> {
   const dataDir = testDirectory();
   await using node = await startNode({ dataDir, env });
@@ -62,7 +62,7 @@ const small = ["manifest", "meta.json"].map((file) => ({
 const damages: readonly {
   readonly name: string;
   readonly act: (dataDir: string) => void;
-  /** Number of lost records. */
+  /** Number of records that are lost in this damage scenario. */
   readonly lost: number;
 }[] = [
   {
@@ -72,7 +72,7 @@ const damages: readonly {
         of.filter(({ records }) => records > 0).map((entry) => ({ ...entry, path })),
       );
       const newest = entries.filter(({ path }) => path === entries.at(-1)?.path);
-      // Damage an entry in the middle: an invalid last entry would count as a torn write, not as corruption.
+      // Damage a log entry in the middle: an invalid last entry would count as a torn write, not as corruption.
       const entry = newest[newest.length >> 1];
       if (entry === undefined || newest.length < 5) throw new Error("There is no entry to damage");
       garble(entry.path, entry.position + 1000, 1);

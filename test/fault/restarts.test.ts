@@ -1,4 +1,4 @@
-// Restarts: ids keep increasing, and the directory does not grow.
+// Tests repeated restarts of a node: ids keep increasing, and the data directory does not grow.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";
@@ -11,7 +11,7 @@ const RESTARTS = 20;
 const GROWTH_BYTES_MAX = 65_536;
 const TOPIC = "again";
 
-/** Number of written log bytes. The rest of the files is preallocated with zeros. */
+/** Number of bytes written to a node's log files, without their preallocated zeros. */
 const writtenBytes = (dataDir: string): number =>
   storedWrites(dataDir).reduce(
     (sum, write) => sum + write.entries.reduce((bytes, entry) => bytes + entry.bytes, 48),

@@ -25,7 +25,7 @@ interface Message {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** All records of a partition without offsets and times. */
+/** Reads all records of a partition, without their offsets and timestamps. */
 async function contentOf(
   url: string,
   topic: string,
@@ -49,7 +49,7 @@ const groupsOf = async (url: string, topic: string): Promise<unknown> =>
   ((await (await call(url, `/broker/groups/${topic}`)).json()) as { readonly groups: unknown })
     .groups;
 
-/** Creates a topic with text, bytes, keys, events, removed records and groups, and another topic. */
+/** Creates the test data: a topic with text, binary values, keys, events, deleted records and consumer groups, and a second topic. */
 async function fill(url: string): Promise<void> {
   await createTopic(url, TOPIC, 3);
   await createTopic(url, "other", 1);
@@ -107,7 +107,7 @@ test("a topic can be restored into a running cluster through any node, even if t
     expect(await contentOf(url, "again", partition)).toEqual(
       await contentOf(source.url, TOPIC, partition),
     );
-  // 100 records of partition 0 were removed, and g2 had processed none of the remaining ones.
+  // 100 records of partition 0 were deleted before the backup, and consumer group g2 had processed none of the remaining ones.
   expect(await groupsOf(url, "again")).toEqual([
     { group: "g1", partition: 0, committed_offset: 4899, lag: 2500 },
     { group: "g2", partition: 1, committed_offset: 7000, lag: 499 },

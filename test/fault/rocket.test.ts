@@ -1,4 +1,4 @@
-// Rocket topics on running nodes: no offset is assigned twice after kills and leadership changes, and reads go to the
+// Tests in-memory ("rocket") topics on running nodes: no offset is assigned twice after kills and leadership changes, and reads go to the
 // leader.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -47,7 +47,7 @@ test(`${ROUNDS} kills during writes assign no offset twice, and committed offset
       expect(page.committed_offset ?? -1).toBeGreaterThanOrEqual(committed[partition] ?? -1);
     }
     let isOver = false;
-    /** Writes batches one by one. Offsets of a partition must increase. */
+    /** Writes batches to one partition, one after the other. The returned offsets must increase. */
     const writer = async (partition: number): Promise<void> => {
       while (!isOver) {
         const target = { topic: TOPIC, partition };

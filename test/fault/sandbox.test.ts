@@ -35,7 +35,7 @@ class Guest {
   async enter(): Promise<this> {
     expect((await this.call("/api/visit")).status).toBe(200);
     const isReady = async (): Promise<boolean> => {
-      // Wait like the page does, because visitors have a rate limit.
+      // Pause between requests like the sandbox page does, because visitors have a rate limit.
       await Bun.sleep(ASK_PAUSE_MS);
       return (await this.call("/api/view")).body["state"] === "ready";
     };
@@ -164,7 +164,7 @@ test("the numbers of visitors, crash tests, topics and requests are limited, and
   const refused = await late.call("/api/visit");
   expect(refused).toMatchObject({ status: 503, body: { error: "sandbox_full" } });
   expect(refused.headers.get("retry-after")).toBe("5");
-  // The start of a process returns before /proc contains its command line.
+  // Spawning a process returns before /proc contains its command line.
   await waitUntil(
     "each visitor has a node",
     () => processesOf(sandbox.scratch).length >= VISITORS_MAX,

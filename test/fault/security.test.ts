@@ -22,10 +22,10 @@ const SETTINGS = {
   RF_HTTP_ADDR: "127.0.0.1:0",
   RF_LOG_LEVEL: "debug",
 };
-/** Starts the node with a umask that allows everything. */
+/** A wrapper command that starts the node with a umask that allows everything. */
 const CARELESS = ["sh", "-c", 'umask 000; exec "$@"', "sh"];
 
-/** The modes of a directory and everything in it. A running node may delete files meanwhile. */
+/** The permission modes of a directory and of everything in it. A running node may delete files meanwhile. */
 function modesOf(path: string, name = ""): readonly (readonly [string, string])[] {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) return [];
@@ -45,7 +45,7 @@ async function run(...args: readonly string[]): Promise<void> {
   expect(await child.exited, said).toBe(0);
 }
 
-/** Makes the node create every kind of file. */
+/** Sends requests that make the node create every kind of file in its data directory. */
 async function exercise(url: string, dataDir: string): Promise<void> {
   const post = (path: string, body: string) => call(url, path, { method: "POST", body });
   await post("/broker/topics", '{"name":"some.t","partitions":1}');
@@ -129,7 +129,7 @@ test("tokens do not appear in logs, metrics, documentation or replies", async ()
         );
         answers.push(JSON.stringify([...reply.headers]), await reply.text());
       }
-  // At this log level, the node logs an incomplete body.
+  // Send a request with an incomplete body, which the node logs at the test's log level.
   const head = `POST /broker/topics/x/produce HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${TOKENS[0]}\r\n`;
   await sendRaw(node.url, [`${head}Content-Length: 9\r\n\r\nx`], undefined, 50);
   await node.kill("SIGTERM");
@@ -156,7 +156,7 @@ test("errors of the configuration do not contain tokens", async () => {
   }
 });
 
-/** Decodes a name for use in a body; invalid UTF-8 stays encoded. */
+/** URL-decodes a name for use in a request body. Invalid UTF-8 stays encoded. */
 function bodyForm(name: string): string {
   try {
     return decodeURIComponent(name);

@@ -18,7 +18,7 @@ const ENDLESS =
   "with recursive r(n) as (select 1 union all select n + 1 from r) select max(n) from r";
 const SECRET = "a-token-that-nobody-else-has";
 
-/** The query processes of a node. */
+/** The process ids of the child processes that run a node's queries. */
 function queryProcesses(node: number): number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
@@ -28,7 +28,7 @@ function queryProcesses(node: number): number[] {
         const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
         return Number(stat[1]) === node && words.includes("run-queries");
       } catch {
-        return false; // The process has ended.
+        return false; // The process has exited, so its files in /proc are gone.
       }
     })
     .map(Number);
@@ -107,7 +107,7 @@ test("a process that crashes fails its own statement only", async () => {
   await using _ = node;
   const other = sql(ENDLESS, 3000);
   const first = await waitUntil("a process runs", () => queryProcesses(node.pid)[0]);
-  // Wait for the query process to start: only then is the statement assigned to it.
+  // Wait for the query process to start: only then is the SQL statement assigned to it.
   await Bun.sleep(1000);
   const answer = sql("select 2");
   process.kill(first, "SIGSEGV");
@@ -169,7 +169,7 @@ test("the kernel schedules a query process as a batch job, but not the node", as
   const { node, sql } = await start();
   await using _ = node;
   await sql("select 1");
-  // Field 41 of /proc/PID/stat is the policy, and 3 is SCHED_BATCH.
+  // Field 41 of /proc/PID/stat is the scheduling policy, and 3 is SCHED_BATCH.
   const isBatch = (pid: number): boolean =>
     readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ")[38] === "3";
 

@@ -19,7 +19,7 @@ const HEALTH_MS_MAX = 2500;
 const TOPIC = "stalls";
 const PARTITIONS = 2;
 
-/** Writes during a stall and checks all records, before and after a kill. */
+/** Writes while the disk stalls, and checks all records before and after killing the node. */
 async function writeThrough(
   dataDir: string,
   disk: "uring" | "worker",

@@ -6,7 +6,7 @@ import { testDirectory } from "../support/disk/test-directory.ts";
 import { program, startNode, within } from "../support/process/node.ts";
 
 const ROOT = join(import.meta.dir, "../..");
-/** Runs from source, because a compiled program cannot preload a file. */
+/** The command for a node with a blocked event loop. It runs from source, because a compiled program cannot preload a file. */
 const STUCK = [
   process.execPath,
   "--preload",

@@ -62,7 +62,7 @@ test("SIGTERM under load completes requests in progress, exits with status 0 and
   await oracle.check(node.url, true);
 
   expect(oracle.faults).toEqual([]);
-  // Every accepted request had a reply, so no other records are stored.
+  // Every accepted request got a reply before the shutdown, so the node has stored only acknowledged records.
   expect(oracle.seen).toBe(oracle.acknowledged);
   expect(load.duplicates).toBe(0);
   console.log(
@@ -101,7 +101,7 @@ test("SIGTERM ends a node that waits for its peers, even as process 1 of a conta
       RF_HA_NODE_ID: "node1",
       RF_HA_NODES: `node1:127.0.0.1:${raft},node2:127.0.0.1:9`,
     },
-    // With root, run the node as process 1, to which the kernel sends no signals without a handler.
+    // As root, run the node as process 1: the kernel delivers only those signals to process 1 for which it has a handler.
     wrapper: process.getuid?.() === 0 ? ["unshare", "--pid", "--fork", "--kill-child"] : [],
   });
   await node.line("waiting_for_peers");

@@ -64,10 +64,10 @@ test.if(canTrace && hasUring)(
         blocking,
       });
 
-      // At each measurement, the node may be writing the empty frame that it appends when idle.
+      // Allow one extra sync: at each measurement, the node may be writing the empty frame that it appends to the log when idle.
       expect(Math.abs(syncs - writes)).toBeLessThanOrEqual(1);
       expect(blocking).toBeLessThanOrEqual(STRAY_CALLS_MAX);
-      // strace attaches shortly after the first measurement, and detaches shortly before the last one.
+      // Allow a small difference: strace attaches shortly after the first measurement, and detaches shortly before the last one.
       expect(Math.abs(enters - syncs)).toBeLessThanOrEqual(10 + syncs * 0.02);
     }
 

@@ -12,7 +12,7 @@ const ROOT = join(import.meta.dir, "../..");
 const SCRIPT = join(ROOT, "test/targets.sh");
 setDefaultTimeout(300_000);
 
-/** Required tools for each target. All other tests run the executable of this machine. */
+/** The tools needed to run the executable of each build target. All other tests run the executable for this machine. */
 const TARGETS: Readonly<Record<string, readonly string[]>> = {
   "linux-x64-musl": ["curl", "gcc", "nm", "musl-gcc"],
   "linux-arm64": ["curl", "qemu-aarch64-static"],

@@ -13,7 +13,7 @@ setDefaultTimeout(300_000);
 const TOPIC = "kept";
 const STATE_SLOT_BYTES = 4096;
 
-/** Creates a directory with one record. The node is killed, because a normal stop would save its state again. */
+/** Creates a data directory with one record. The node is killed, because a clean shutdown would save its state again. */
 async function usedDirectory(path: string): Promise<void> {
   await using node = await startNode({ dataDir: path });
   await createTopic(node.url, TOPIC, 1);

@@ -49,13 +49,13 @@ function askerOf(cluster: Cluster, isOver: () => boolean): Ask {
   };
 }
 
-/** Percentiles of response times, which are sorted. */
+/** Formats percentiles of the sorted `/health` response times. */
 function worstOf(sorted: readonly number[]): string {
   const at = (share: number): string => (sorted[Math.floor(sorted.length * share)] ?? 0).toFixed(0);
   return `/health p50 ${at(0.5)} ms, p99.9 ${at(0.999)} ms, worst ${sorted.at(-1)?.toFixed(0)} ms`;
 }
 
-/** Runs workloads and returns a summary. */
+/** Runs workloads on the cluster and returns a summary of the run. */
 async function live(cluster: Cluster, workloads: readonly Workload[]): Promise<string> {
   const random = new Prng(7);
   let isOver = false;

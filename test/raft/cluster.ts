@@ -10,7 +10,7 @@ type Options = ConstructorParameters<typeof Driver>[2];
 export class Cluster {
   readonly nodes = new Map<string, Driver>();
   readonly cutOff = new Set<string>();
-  /** All delivered messages in order. */
+  /** All delivered Raft messages, in order. */
   readonly delivered: RaftMessage[] = [];
 
   constructor(
@@ -39,7 +39,7 @@ export class Cluster {
     throw new Error("The cluster does not come to rest");
   }
 
-  /** Delivers all messages in transit. Returns false if there were none. */
+  /** Delivers all Raft messages in transit. Returns false if there were none. */
   deliver(): boolean {
     const parcels: Parcel[] = [];
     for (const node of this.nodes.values()) parcels.push(...node.outbox.splice(0));
@@ -52,7 +52,7 @@ export class Cluster {
     return parcels.length > 0;
   }
 
-  /** Sends ticks to one node or to all. */
+  /** Advances the Raft clock of one node, or of all nodes, by `ticks` ticks. */
   tick(ticks: number, nodeId?: string): void {
     for (let i = 0; i < ticks; i += 1) {
       for (const [id, node] of this.nodes) {
@@ -62,7 +62,7 @@ export class Cluster {
     }
   }
 
-  /** Makes a node the leader. */
+  /** Makes a node the Raft leader. */
   elect(nodeId: string): Driver {
     const node = this.node(nodeId);
     node.step({ kind: "campaign" });

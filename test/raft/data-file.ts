@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { isAvailable } from "../support/available.ts";
 
 const DATA = join(import.meta.dir, "../../../shared/data/etcd-raft");
-/** Text that occurs only in scenarios with joint configurations. This implementation changes one voter at a time. */
+/** Matches text that occurs only in etcd's scenarios with joint consensus. Ayder's Raft changes one voter at a time. */
 const JOINT =
   /enter-joint|cfgj=|VotersOutgoing:\[\d|&&\(|^propose-conf-change \d+.*\n[vlr]\d+ [vlr]/m;
 
-/** Reads all files of a folder except those with joint configurations. Without the data, the result is one placeholder. */
+/** Reads a folder of etcd's test data, except files with joint consensus. If the data is missing, returns one placeholder file. */
 export function dataFilesIn(folder: string): { isAbsent: boolean; files: [string, string][] } {
   const path = join(DATA, folder);
   if (!isAvailable("the scenarios of etcd (test/raft/README.md)", existsSync(path)))
@@ -21,20 +21,20 @@ export function dataFilesIn(folder: string): { isAbsent: boolean; files: [string
   return { isAbsent: false, files: files.filter(([, text]) => !JOINT.test(text)) };
 }
 
-/** A directive and its expected output. */
+/** A directive (one command in etcd's test data) and its expected output. */
 export interface Directive {
-  /** Line number for error messages. */
+  /** The directive's line number in the test data file, for error messages. */
   readonly line: number;
   readonly name: string;
-  /** Arguments without a value, in order. */
+  /** The test directive's arguments that have no value, in order. */
   readonly words: readonly string[];
-  /** Arguments of the form key=value or key=(value,value). */
+  /** The test directive's arguments of the form key=value or key=(value,value). */
   readonly values: ReadonlyMap<string, readonly string[]>;
   readonly input: readonly string[];
   readonly expected: string;
 }
 
-/** Splits a file into directives. */
+/** Splits a file of etcd's test data into directives (test commands). */
 export function parseDataFile(text: string): Directive[] {
   const lines = text.split("\n");
   const directives: Directive[] = [];

@@ -1,4 +1,4 @@
-// Converts messages, entries and configurations to the text format of etcd's test data, so that the output can be compared
+// Converts Raft messages, log entries and configurations to the text format of etcd's test data, so that the output can be compared
 // exactly.
 
 import type {
@@ -9,7 +9,7 @@ import type {
 } from "../../src/raft/mod.ts";
 import type { Progress } from "../../src/raft/progress.ts";
 
-/** An entry of the log in a scenario. */
+/** A Raft log entry in one of etcd's test scenarios. */
 export interface StoryEntry {
   readonly term: number;
   readonly index: number;
@@ -18,27 +18,27 @@ export interface StoryEntry {
   readonly text: string;
 }
 
-/** A snapshot that a leader sends instead of entries. */
+/** A snapshot that a leader sends instead of log entries, in one of etcd's test scenarios. */
 export interface StorySnapshot {
   readonly index: number;
   readonly term: number;
   readonly configuration: Configuration;
 }
 
-/** A message in transit. `message` is undefined for a forwarded proposal, which this implementation does not have. */
+/** A message in transit in an etcd test scenario. `message` is undefined for a forwarded proposal, which Ayder's Raft lacks. */
 export interface StoryMessage {
   readonly from: string;
   readonly to: string;
   readonly message?: RaftMessage;
   readonly entries: readonly StoryEntry[];
   readonly snapshot?: StorySnapshot;
-  /** An event of the node's own disk, which is delivered like a message but not printed. */
+  /** An event of a node's own disk, which the test scenario delivers like a Raft message but does not print. */
   readonly own?: () => void;
 }
 
 const CHANGE_KINDS = { v: "addVoter", l: "addLearner", r: "remove", u: "update" } as const;
 
-/** Parses `v1 l2 r3 u4`: voter, learner, remove, update. Node 0 means no node. */
+/** Parses etcd's notation for membership changes, `v1 l2 r3 u4`: voter, learner, remove, update. Node 0 means no node. */
 export const parseChanges = (text: string): ConfigurationChange[] =>
   (text.match(/[vlru]\d+/g) ?? []).map((word) => ({
     kind: CHANGE_KINDS[word[0] as keyof typeof CHANGE_KINDS],
@@ -48,14 +48,14 @@ export const parseChanges = (text: string): ConfigurationChange[] =>
 const numerically = (nodeIds: readonly string[]): string =>
   [...nodeIds].sort((left, right) => Number(left) - Number(right)).join(" ");
 
-/** Formats a configuration as etcd does: `voters=(1 2) learners=(3)`. */
+/** Formats a Raft configuration as etcd does: `voters=(1 2) learners=(3)`. */
 export function describeConfiguration(configuration: Configuration): string {
   const { voters, learners } = configuration;
   const text = `voters=(${numerically(voters)})`;
   return learners.length > 0 ? `${text} learners=(${numerically(learners)})` : text;
 }
 
-/** Formats an entry as etcd does: `1/12 EntryNormal "text"`. */
+/** Formats a log entry as etcd does: `1/12 EntryNormal "text"`. */
 export function describeEntry({ term, index, type, text }: StoryEntry): string {
   const rest = type === "EntryNormal" ? ` ${JSON.stringify(text)}` : text === "" ? "" : ` ${text}`;
   return `${term}/${index} ${type}${rest}`;
@@ -97,7 +97,7 @@ const TYPES: Record<RaftMessage["kind"], string> = {
 export const typeOf = (parcel: StoryMessage): string =>
   parcel.message === undefined ? "MsgProp" : TYPES[parcel.message.kind];
 
-/** Formats a message as etcd does: `1->2 MsgApp Term:1 Log:1/11 Commit:11 Entries:[…]`. */
+/** Formats a Raft message as etcd does: `1->2 MsgApp Term:1 Log:1/11 Commit:11 Entries:[…]`. */
 export function describeMessage(parcel: StoryMessage): string {
   const { from, to, message, entries, snapshot } = parcel;
   const term = message?.term ?? 0;

@@ -18,21 +18,21 @@ import {
   type TermRun,
 } from "../../src/raft/mod.ts";
 
-/** An entry of the log. */
+/** An entry of a test node's in-memory Raft log. */
 export interface Entry {
   readonly term: number;
   readonly value: string;
   readonly changes?: readonly ConfigurationChange[];
 }
 
-/** A message with the entries of an append or with the state of a snapshot, which real nodes send as files. */
+/** A Raft message with its payload: the entries of an append, or the state of a snapshot (which real nodes send as files). */
 export interface Parcel {
   readonly message: RaftMessage;
   readonly entries: readonly Entry[];
   readonly snapshot?: Snapshot;
 }
 
-/** The state machine at an index: the list of all applied values. */
+/** A snapshot of the test state machine at a log index: the list of all applied values. */
 export interface Snapshot {
   readonly index: number;
   readonly term: number;
@@ -47,12 +47,12 @@ interface Log {
   readonly entries: readonly Entry[];
 }
 
-/** The data that survives a crash. */
+/** The data of an in-memory Raft node that survives a simulated crash. */
 export interface Disk {
   term: number;
   vote: string;
   commitIndex: number;
-  /** The active configuration, and the index of its entry. */
+  /** The active Raft configuration, and the index of its log entry. */
   configuration: Configuration;
   configurationIndex: number;
   snapshot: Snapshot;
@@ -64,13 +64,13 @@ export const NOBODY: Configuration = {
   learners: [],
 };
 
-/** Creates a configuration. */
+/** Creates a Raft configuration with the given members. */
 export const membersAre = (
   voters: readonly string[],
   learners: readonly string[] = [],
 ): Configuration => ({ ...NOBODY, voters, learners });
 
-/** Creates an empty disk with the first configuration. */
+/** Creates a test node's empty disk with the initial Raft configuration. */
 export const emptyDisk = (configuration: Configuration): Disk => ({
   term: 0,
   vote: "",
@@ -142,7 +142,7 @@ export class Driver {
     return this.disk.log !== this.#log || !this.state.isStateSaved;
   }
 
-  /** Returns the entry at `index`; undefined if it was compacted. */
+  /** Returns the Raft log entry at `index`; undefined if it was compacted. */
   entryAt(index: number): Entry | undefined {
     return this.#log.entries[index - this.#log.baseIndex - 1];
   }
@@ -153,7 +153,7 @@ export class Driver {
     this.onStep(this);
     if (ready.truncateFrom !== undefined) {
       this.#cut(ready.truncateFrom - 1);
-      // A write in progress may still store the truncated entries, but Raft must not learn of it.
+      // A disk write in progress may still store the truncated log entries, but Raft must not be told that they are durable.
       if (this.#syncing !== undefined) this.#syncing.log = { ...this.#syncing.log, entries: [] };
     }
     if (ready.accepted !== undefined) this.#take(parcel as Parcel, ready.accepted.firstIndex);
@@ -172,7 +172,7 @@ export class Driver {
     return ready;
   }
 
-  /** Appends a value if this node is the leader. */
+  /** Appends a value to the Raft log if this node is the leader. */
   propose(value: string, change?: Pick<Entry, "changes">): boolean {
     if (this.state.role !== "leader" || this.state.transferee !== undefined) return false;
     if (change !== undefined && !mayChangeConfiguration(this.state)) return false;
@@ -182,7 +182,7 @@ export class Driver {
     return true;
   }
 
-  /** Sends the missing entries to all followers, with at most `entriesMax` per message. */
+  /** Sends each follower the log entries that it lacks, with at most `entriesMax` per message. */
   pull(entriesMax = 100): void {
     for (const to of this.state.progress.keys()) {
       for (let i = 0; i < 20; i += 1) {
@@ -202,13 +202,13 @@ export class Driver {
     }
   }
 
-  /** Starts a write of all new data; `endSync` makes it durable. Only one write is in progress at a time. */
+  /** Starts a disk write of all new Raft state; `endSync` makes it durable. Only one write is in progress at a time. */
   beginSync(): void {
     const { term, vote } = this.state;
     this.#syncing ??= { log: this.#log, term, vote, commitIndex: this.#storableCommit };
   }
 
-  /** Makes the data of `beginSync` durable. */
+  /** Completes the disk write that `beginSync` started, which makes its data durable. */
   endSync(): void {
     const done = this.#syncing;
     if (done === undefined) return;
@@ -225,7 +225,7 @@ export class Driver {
     this.#apply();
   }
 
-  /** Writes and syncs all data. */
+  /** Writes all new Raft state and log entries to the test node's disk, and syncs them. */
   sync(): void {
     do {
       this.beginSync();
@@ -248,13 +248,13 @@ export class Driver {
     return new Driver(this.nodeId, this.disk, this.#options);
   }
 
-  /** Retries all unanswered snapshots, because their messages may have been lost. */
+  /** Retries all snapshot transfers that a follower has not answered, because their messages may have been lost. */
   giveUpSnapshots(): void {
     for (const [to, { state }] of this.state.progress)
       if (state === "snapshot") this.step({ kind: "snapshotFailed", to });
   }
 
-  /** Replaces all applied entries with a snapshot. */
+  /** Compacts the Raft log: replaces all applied entries with a snapshot. */
   compact(): void {
     const index = Math.min(this.state.appliedIndex, lastIndexOf(this.disk.log));
     if (index < this.state.appliedIndex || index === this.#log.baseIndex) return;
@@ -306,7 +306,7 @@ export class Driver {
     this.#log = { ...this.#log, entries: [...this.#log.entries, ...entries] };
   }
 
-  /** Installs a snapshot, which is complete and durable immediately. */
+  /** Installs a snapshot from the leader. In this test node, a snapshot is complete and durable immediately. */
   #install(snapshot: Snapshot): void {
     const { index, term, configuration, configurationIndex } = snapshot;
     this.#values = [...snapshot.values];
@@ -319,7 +319,7 @@ export class Driver {
     this.step({ kind: "snapshotInstalled", index, term, configuration, configurationIndex });
   }
 
-  /** Applies committed and durable entries. Configurations take effect here. */
+  /** Applies the log entries that are committed and durable. Membership changes take effect when they are applied. */
   #apply(): void {
     for (;;) {
       const index = this.state.appliedIndex + 1;
@@ -332,12 +332,12 @@ export class Driver {
   }
 
   #configure(changes: readonly ConfigurationChange[], index: number): void {
-    // After a restart, the saved configuration may be newer than the applied entries.
+    // After a restart, the saved Raft configuration may be newer than the applied log entries.
     if (index <= this.state.configurationIndex) return;
     const current = this.state.configuration;
     const changed = changeSimply(current, changes);
     const configuration = changed.ok ? changed.value : current;
-    // Save the configuration and its commit before it takes effect.
+    // Save the new Raft configuration and the commit index before the configuration takes effect.
     const commitIndex = this.#storableCommit;
     Object.assign(this.disk, { configuration, configurationIndex: index, commitIndex });
     this.step({ kind: "configured", configuration, index });
@@ -345,7 +345,7 @@ export class Driver {
 }
 
 /**
- * A node appends a change of the configuration only after the previous one is committed, so all changes in a log except
+ * A node appends a change of the Raft configuration only after the previous one is committed, so all changes in a log except
  * the last one are committed. A node that ignored this could start with a configuration that is two changes old.
  */
 function knownCommitted(log: Log): number {

@@ -1,4 +1,4 @@
-// Compares changes of the configuration with the test data of etcd, including every directive.
+// Compares Raft membership changes with etcd's test data, including every directive (test command).
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -13,7 +13,7 @@ import { NOBODY } from "./driver.ts";
 
 const { isAbsent, files } = dataFilesIn("confchange/testdata");
 
-/** Error messages of this implementation, with those in the test data. */
+/** Maps Ayder's error messages for refused membership changes to those in etcd's test data. */
 const REFUSALS: Record<string, string> = {
   "Only one voter can change at a time":
     "more than one voter changed without entering joint config",
@@ -32,7 +32,7 @@ describe("membership tables", () => {
   });
 });
 
-/** A configuration and the initial next index of each member, which is the number of the directive that added it. */
+/** A Raft configuration and each member's initial next index, which is the number of the etcd test directive that added it. */
 class Table {
   #configuration: Configuration = NOBODY;
   #nextIndexes = new Map<string, number>();

@@ -1,4 +1,4 @@
-// A single Raft node and messages to it, for tests of one rule.
+// Helpers that build a single Raft node and messages to it, for tests of individual Raft rules.
 
 import {
   type AppendMessage,
@@ -15,7 +15,7 @@ type Options = Partial<Parameters<typeof createRaft>[0]>;
 /** Fields for a vote message that carries no commit index. */
 export const NOTHING = { commitIndex: 0, commitTerm: 0 } as const;
 
-/** Node `a` of three nodes in term 4, with ten entries: eight of term 1 and two of term 4. */
+/** Creates Raft node `a` of a three-node cluster in term 4, with ten log entries: eight of term 1 and two of term 4. */
 export const nodeOf = (over: Options = {}): RaftState =>
   createRaft({
     nodeId: "a",
@@ -39,7 +39,7 @@ export const nodeOf = (over: Options = {}): RaftState =>
     ...over,
   });
 
-/** The same node as leader of term 5. Its first entry, at index 11, is not durable yet. */
+/** Creates Raft node `a` as the leader of term 5. Its first entry of that term, at index 11, is not durable yet. */
 export function leaderOf(over: Options = {}): RaftState {
   const state = nodeOf({ isPreVote: false, ...over });
   step(state, { kind: "campaign" });
@@ -52,11 +52,11 @@ export function leaderOf(over: Options = {}): RaftState {
   return state;
 }
 
-/** Delivers a message. */
+/** Delivers a Raft message to the node under test. */
 export const receive = (state: RaftState, message: RaftMessage): RaftReady =>
   step(state, { kind: "received", message });
 
-/** Acknowledges all entries up to `index` for a follower. */
+/** Delivers to the leader a follower's acknowledgement of all log entries up to `index`. */
 export const acknowledge = (state: RaftState, from: string, index: number): RaftReady =>
   receive(state, {
     kind: "appendReply",
@@ -69,7 +69,7 @@ export const acknowledge = (state: RaftState, from: string, index: number): Raft
     hintTerm: 0,
   });
 
-/** An append from `b`, the leader of term 5, with entries after the last one of `a`. */
+/** Creates an append message from node `b`, the leader of term 5, whose entries follow the last entry of node `a`. */
 export const appendOf = (over: Partial<AppendMessage> = {}): AppendMessage => ({
   kind: "append",
   from: "b",

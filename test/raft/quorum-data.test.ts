@@ -1,4 +1,4 @@
-// Compares the computation of majorities with the test data of etcd, including every directive.
+// Compares Raft's quorum computation with etcd's test data, including every directive (test command).
 
 import { describe, expect, test } from "bun:test";
 import { quorumIndex, voteOutcome } from "../../src/raft/configuration.ts";
@@ -39,7 +39,7 @@ function answer(directive: Directive): string {
   return `${draw(indexes)}${result}`;
 }
 
-/** Draws the bars of the test data: one per voter, as long as the number of voters with a lower index. */
+/** Draws the text bar chart of etcd's quorum test data. Each voter's bar is as long as the number of voters with a lower index. */
 function draw(indexes: ReadonlyMap<string, string>): string {
   if (indexes.size === 0) return "<empty majority quorum>";
   const rows = [...indexes].map(([nodeId, word]) => ({

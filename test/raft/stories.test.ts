@@ -1,4 +1,4 @@
-// Runs etcd's scenarios with this implementation and compares logs, progress and messages line by line. `README.md`
+// Runs etcd's Raft test scenarios on Ayder's Raft and compares logs, progress and messages line by line. `README.md`
 // describes the differences.
 
 import { describe, expect, test } from "bun:test";
@@ -7,7 +7,7 @@ import { Story } from "./story.ts";
 
 const { isAbsent, files } = dataFilesIn("testdata");
 
-/** Log messages of etcd. */
+/** Matches etcd's diagnostic log lines in the expected output of a test scenario. */
 const DIAGNOSTICS = /^ *(INFO|DEBUG|WARN|ERROR) /;
 
 describe("stories", () => {
@@ -15,7 +15,7 @@ describe("stories", () => {
     const directives = parseDataFile(text);
     expect(directives.length).toBeGreaterThan(2);
     const story = new Story();
-    // With asynchronous storage, both implementations use different messages between a node and its disk.
+    // With asynchronous storage, etcd and Ayder use different messages between a node and its disk.
     const isAsync = file.startsWith("async_");
     const [ours, theirs] = [new DiskTalk(), new DiskTalk()];
     let isSilent = false;
@@ -40,7 +40,7 @@ function expectationOf({ expected }: Directive): string {
   return lines.join("\n") === "ok" ? "" : lines.join("\n");
 }
 
-/** Removes messages between a node and its own disk, and repeated acknowledgements. */
+/** Filters a test scenario's output: removes messages between a node and its own disk, and repeated acknowledgements. */
 class DiskTalk {
   readonly #answered = new Map<string, number>();
 

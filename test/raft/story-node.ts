@@ -1,5 +1,5 @@
-// A node in a scenario: the Raft core with a log in memory. Like etcd's driver, each turn outputs term and vote, entries,
-// committed entries and messages, and then marks all of them as done.
+// A node in one of etcd's test scenarios: Ayder's Raft core with a log in memory. Like etcd's `Ready`, each batch of output
+// contains term and vote, entries, committed entries and messages, and the node then marks all of them as done.
 
 import {
   type Configuration,
@@ -39,13 +39,13 @@ export interface StoryOptions {
   readonly isUnchecked: boolean;
 }
 
-/** A write of a node with asynchronous storage. */
+/** A pending disk write of a Raft node with asynchronous storage. */
 interface Work {
   readonly entries: readonly StoryEntry[];
   readonly replies: readonly StoryMessage[];
 }
 
-/** Messages that must not be sent before the write that they confirm. */
+/** Kinds of Raft messages that must not be sent before the disk write that they confirm is durable. */
 const AFTER_WRITE: readonly RaftMessage["kind"][] = ["appendReply", "voteReply", "preVoteReply"];
 
 /** A Raft node in one of etcd's test scenarios. */
@@ -55,14 +55,14 @@ export class StoryNode {
   readonly #options: StoryOptions;
   #log: StoryEntry[] = [];
   #baseIndex: number;
-  /** The entries on the disk. */
+  /** The Raft log entries on the node's simulated disk. */
   #stored: StoryEntry[] = [];
   #storedBaseIndex: number;
   #handedIndex: number;
   #applyingIndex: number;
   #lastSnapshot: StorySnapshot;
   #pendingSnapshot: StorySnapshot | undefined;
-  /** Index of the last configuration change; etcd allows the next one only after it is applied. */
+  /** Log index of the last Raft configuration change. etcd allows the next change only after this entry is applied. */
   #pendingChangeIndex = 0;
   #outbox: StoryMessage[] = [];
   #lateOutbox: StoryMessage[] = [];
@@ -95,7 +95,7 @@ export class StoryNode {
       isCheckQuorum: options.isCheckQuorum,
       isStepDownOnRemoval: options.isStepDownOnRemoval,
     });
-    // etcd's scenarios start in term 0 with a log of term 1, which cannot happen in this implementation.
+    // etcd's scenarios start in term 0 with a log of term 1, which cannot happen in Ayder's Raft.
     this.state.term = 0;
     this.#baseIndex = index;
     this.#storedBaseIndex = index;
@@ -145,7 +145,7 @@ export class StoryNode {
 
   #isElecting = false;
 
-  /** Appends an entry if this node is the leader. Returns false if the proposal is refused. */
+  /** Appends a Raft log entry if this node is the leader. Returns false if the proposal is refused. */
   propose(entry: Pick<StoryEntry, "type" | "text">): boolean {
     const { state } = this;
     if (state.role !== "leader" || !state.progress.has(this.id)) return false;
@@ -158,7 +158,7 @@ export class StoryNode {
     return true;
   }
 
-  /** Unlike this implementation, etcd allows a change before the leader has committed an entry of its term. */
+  /** Whether etcd would accept a membership change. Unlike Ayder, it does so before the leader has committed an entry of its term. */
   #mayChange(text: string): boolean {
     if (this.#options.isUnchecked) return true;
     return this.#pendingChangeIndex <= this.state.appliedIndex && text !== "";
@@ -187,7 +187,8 @@ export class StoryNode {
     const promises = this.#describePromises();
     const { term, vote } = this.state;
     const isPromised = !this.state.isStateSaved;
-    // The node's own vote counts at the end of the turn, but messages that waited for term and vote are sent in this turn.
+    // A candidate's own vote counts only at the end of this `Ready` batch, but messages that waited for the saved term and vote
+    // are sent in this batch.
     this.#isElecting = true;
     const isElected =
       isPromised && this.step({ kind: "stateSaved", term, vote }).becameLeader === true;
@@ -233,7 +234,7 @@ export class StoryNode {
     return text === "" ? "<empty Ready>\n" : `Ready MustSync=${isSynced}:\n${text}`;
   }
 
-  /** Completes one write with asynchronous storage. */
+  /** Completes one pending disk write of a node with asynchronous storage. */
   processAppendWork(send: (parcel: StoryMessage) => void): void {
     const work = this.appendWork.shift();
     if (work === undefined) return;
@@ -244,7 +245,7 @@ export class StoryNode {
     const persist = (): void => {
       this.step({ kind: "persisted", index: last.index, term: last.term });
     };
-    // A leader receives a message from its own disk. The acknowledgements of a follower were waiting for the write.
+    // A leader learns of its completed write by a message from its own disk. A follower now sends its delayed acknowledgements.
     if (this.state.role === "leader")
       send({ from: this.id, to: this.id, entries: [], own: persist });
     else {
@@ -253,7 +254,7 @@ export class StoryNode {
     }
   }
 
-  /** Applies one batch of entries with asynchronous storage. */
+  /** Applies one batch of committed log entries on a node with asynchronous storage. */
   processApplyWork(send: (parcel: StoryMessage) => void): void {
     const committed = this.applyWork.shift();
     if (committed === undefined) return;
@@ -262,14 +263,14 @@ export class StoryNode {
     send({ from: this.id, to: this.id, entries: [], own });
   }
 
-  /** Describes the entries on the disk. */
+  /** Formats the Raft log entries on the node's disk as text. */
   describeLog(): string {
     if (this.#stored.length > 0) return lines(this.#stored.map(describeEntry));
     const index = this.#storedBaseIndex;
     return `log is empty: first index=${index + 1}, last index=${index}\n`;
   }
 
-  /** Removes all entries up to `index`. */
+  /** Compacts the Raft log: removes all entries up to `index`. */
   compact(index: number): void {
     this.#log = this.#log.filter((entry) => entry.index > index);
     this.#stored = this.#stored.filter((entry) => entry.index > index);
@@ -285,7 +286,7 @@ export class StoryNode {
     (AFTER_WRITE.includes(kind) ? this.#lateOutbox : this.#outbox).push(parcel);
   }
 
-  /** etcd sends appends by itself; this implementation sends them on request, so request all of them after each step. */
+  /** etcd sends append messages by itself, but Ayder's Raft sends them on request. So request all of them after each step. */
   #pull(): void {
     for (const to of this.state.progress.keys()) {
       for (;;) {

@@ -1,4 +1,4 @@
-// Runs the directives of a scenario on its nodes and messages.
+// Runs the directives (commands) of one of etcd's Raft test scenarios on the scenario's nodes and messages.
 
 import type { Directive } from "./data-file.ts";
 import {
@@ -18,7 +18,7 @@ export class Story {
   /** Ayder has no lease-based reads. This option of etcd's scenarios only disables `forget-leader`. */
   #isLeaseBased = false;
 
-  /** Runs a directive and returns its output. */
+  /** Runs one directive (command) of an etcd test scenario and returns its output. */
   play(directive: Directive): string {
     this.#output = "";
     this.#dispatch(directive);
@@ -140,7 +140,7 @@ export class Story {
   ): void {
     const entry = { type, text, ...(transition === undefined ? {} : { transition }) };
     if (node.propose(entry)) return;
-    // Followers of this implementation do not forward proposals, so the scenario does it.
+    // Ayder's Raft followers do not forward proposals to the leader, so the test harness forwards them.
     const leaderId = node.state.leaderId;
     if (node.state.role === "leader" || leaderId === undefined)
       this.#output += "raft proposal dropped\n";

@@ -5,7 +5,7 @@
 import { Prng } from "../../src/lib/prng.ts";
 import { Driver, emptyDisk, membersAre, type Parcel } from "./driver.ts";
 
-/** Counts of each kind of event, to prove that the test exercised all of them. */
+/** Counts of each kind of random event, to prove that the Raft test exercised all kinds. */
 export interface Tally {
   elections: number;
   commits: number;
@@ -17,7 +17,7 @@ export interface Tally {
 
 const NODE_IDS = ["a", "b", "c", "d", "e"];
 
-/** A cluster with random events. */
+/** An in-memory Raft cluster that is driven by random events. */
 export class World {
   readonly tally: Tally = {
     elections: 0,
@@ -31,11 +31,11 @@ export class World {
   readonly #nodes = new Map<string, Driver>();
   #wires: Parcel[] = [];
   readonly #leaders = new Map<number, string>();
-  /** Applied values of all nodes, by index. */
+  /** The values that any Raft node has applied, by log index. */
   readonly #applied: string[] = [];
   #committedIndex = 0;
   readonly #looked = new Map<string, { driver: Driver; count: number }>();
-  /** Number of applied entries at the time of each read request. */
+  /** For each linearizable read: the number of log entries that had been applied when the read was requested. */
   readonly #readFloors = new Map<number, number>();
   #cutOff = new Set<string>();
   #nextValue = 0;
@@ -71,7 +71,7 @@ export class World {
     this.#nodes.set(node.nodeId, node);
   }
 
-  /** Runs a number of random events. */
+  /** Runs `acts` random events on the Raft cluster. */
   run(acts: number): void {
     for (let i = 0; i < acts; i += 1) {
       this.#act();
@@ -103,7 +103,7 @@ export class World {
       if (i === 50) this.#leader()?.propose("last");
     }
     this.#look();
-    // Without pre-votes, which only these scenarios disable, a removed node can disturb the others forever.
+    // Progress is required only with pre-vote and check-quorum: otherwise a removed node can disrupt the cluster forever.
     if (!this.#isLively) return;
     const leader = this.#leader();
     if (leader === undefined) throw new Error("A healed cluster has no leader");
@@ -135,7 +135,7 @@ export class World {
     this.#collect();
   }
 
-  /** All possible events with their frequency, which depends on the seed. */
+  /** Lists all possible random events of the Raft test with their frequencies, which depend on the seed. */
   #weigh(shape: Prng): [number, (node: Driver) => void][] {
     const chance = this.#chance;
     const any = (): string => NODE_IDS[chance.below(5)] as string;
@@ -157,7 +157,7 @@ export class World {
     ];
   }
 
-  /** Advances the clocks, not equally on all nodes. */
+  /** Advances the Raft clocks of the nodes, by different amounts. */
   #tick(): void {
     for (const node of this.#nodes.values()) {
       const random = this.#chance.below(1000) / 1000;
@@ -165,7 +165,7 @@ export class World {
     }
   }
 
-  /** Starts or completes a write on each node. */
+  /** Starts or completes a disk write on each Raft node. */
   #sync(): void {
     for (const node of this.#nodes.values()) {
       if (this.#chance.chance(0.5)) node.endSync();
@@ -182,7 +182,7 @@ export class World {
   #deliver(): void {
     const chance = this.#chance;
     for (let i = 0; i < 6 && this.#wires.length > 0; i += 1) {
-      // Usually deliver in order, sometimes a random message.
+      // Usually deliver the oldest message in transit, but sometimes a random one.
       const at = chance.chance(0.8) ? 0 : chance.below(this.#wires.length);
       const parcel = this.#wires[at] as Parcel;
       if (!chance.chance(0.05)) this.#wires.splice(at, 1);
@@ -239,7 +239,7 @@ export class World {
     this.#lookAtLogs();
   }
 
-  /** Election safety: a term has at most one leader. Leader completeness: it has all committed entries. */
+  /** Checks Raft's election safety (a term has at most one leader) and leader completeness (a leader has all committed entries). */
   #lookAtLeader(node: Driver): void {
     const { role, term } = node.state;
     if (role !== "leader") return;
@@ -295,7 +295,7 @@ export class World {
     }
   }
 
-  /** Log matching: two logs with the same term at an index are equal up to there. Checks only the last entries. */
+  /** Checks Raft's log matching on the last entries: two logs with the same term at an index are equal up to that index. */
   #lookAtLogs(): void {
     const nodes = [...this.#nodes.values()];
     for (const [i, left] of nodes.entries()) {

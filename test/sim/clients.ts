@@ -23,19 +23,19 @@ import {
 import type { World } from "./world.ts";
 
 const TOPIC_NAMES = ["orders", "events", "logs"];
-/** A topic that is being deleted may be created again with fewer partitions. */
+/** Errors for a missing topic or partition. A topic that is being deleted may be created again with fewer partitions. */
 const NOT_FOUND: readonly string[] = ["topic_not_found", "partition_not_found"];
 const GROUPS = ["g1", "g2", "billing"];
 /** Consumer groups that the simulated clients delete as well as use. */
 const VISITORS = ["v1", "v2"];
 
-/** How many requests of one kind were sent, and how many were answered. */
+/** How many requests of one kind the simulated clients have sent, and how many were answered. */
 interface Calls {
   asked: number;
   answered: number;
 }
 
-/** All clients of a simulation. They have their own random number generator. */
+/** All clients of a single-node simulation. They have their own random number generator. */
 export class Clients {
   readonly #world: World;
   readonly #prng: Prng;
@@ -57,7 +57,7 @@ export class Clients {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Sends one random request. */
+  /** Sends one random client request to the simulated node. */
   act(node: Node): void {
     const { plan } = this.#world;
     if (node.inFlight === 0) node.busySinceMs = this.#world.now;
@@ -138,7 +138,7 @@ export class Clients {
     };
   }
 
-  /** Creates a repetition of a request, or another request with the same idempotency key. */
+  /** Creates a retry of a produce request, or a different request with the same idempotency key. */
   #copy(node: Node, write: Write, change: { readonly idempotencyKey?: string | undefined }): Write {
     const request = { ...write, ...change };
     return {
@@ -185,7 +185,7 @@ export class Clients {
     });
   }
 
-  /** Sends a request and checks the reply, unless the node crashes first. */
+  /** Sends a request to the simulated node and checks the reply, unless the node crashes first. */
   #ask<T>(
     node: Node,
     what: string,
@@ -239,7 +239,7 @@ export class Clients {
     const ask = node.broker.deleteTopic(topic.name);
     this.#ask(node, `delete ${topic.name} ${topic.id}`, ask, (result) => {
       if (!result.ok) return claim(!topic.isAlive, `Deleting ${topic.name}: ${result.error.code}`);
-      // The deletion may have affected a newer topic with the same name.
+      // If the topic was already deleted, this request may have deleted a newer topic with the same name.
       const gone = topic.isAlive ? topic : this.#shadow.byName(topic.name);
       claim(gone !== undefined, `Topic ${topic.name} was deleted twice`);
       gone.isAlive = false;
@@ -265,7 +265,7 @@ export class Clients {
       attempted: this.#shadow.attemptsOf(`${topic.name}/${key}`),
     };
     topic.groups.set(key, known);
-    // A commit beyond the end commits the last record at that time.
+    // An offset commit beyond the partition's end commits the offset of the record that is the last one at that time.
     const offsetMin = Math.min(offset, length - 1);
     for (let may = Math.max(offsetMin, 0); may <= offset; may++) known.attempted.add(may);
     const request = { topic: topic.name, group, partition, offset };
@@ -313,7 +313,7 @@ export class Clients {
       deletions.answered += 1;
       const { groups } = node.replica.state;
       const isThere = topic.partitions.some((_, at) => groups.get(id, at, encodeText(group)) >= 0);
-      // A commit or reset that is applied after the deletion recreates the group, even if it was sent earlier.
+      // An offset commit or reset that is applied after a consumer group's deletion recreates the group, even if it was sent earlier.
       claim(
         !result.ok || !isThere || visits.asked !== answered,
         `Group ${group} of ${topic.name} is there after its deletion`,
@@ -321,7 +321,7 @@ export class Clients {
     });
   }
 
-  /** How many commits and resets, and how many deletions of groups, a node got and has answered. */
+  /** Counts of the offset commits and resets, and of the consumer group deletions, that a node has received and answered. */
   #callsOf(node: Node): { readonly visits: Calls; readonly deletions: Calls } {
     const known = this.#calls.get(node) ?? {
       visits: { asked: 0, answered: 0 },
@@ -377,7 +377,7 @@ export class Clients {
       }
       // The topic was deleted meanwhile, so the request may have affected another topic with the same name, or no records.
       if (!topic.isAlive || topic.isBeingDeleted) return;
-      // The request may also delete records that were in progress when it was sent, but no later ones.
+      // The request to delete records may also delete those that were being produced when it was sent, but no later ones.
       asked.upTo = Math.min(beforeOffset, known.records.length);
       const floorMin = Math.min(beforeOffset, end);
       const { deletedCount, freedBytes } = result.value;
@@ -460,7 +460,7 @@ export class Clients {
   }
 }
 
-/** Converts a write to a request for the broker. */
+/** Converts a simulated client's write to a produce request for the broker. */
 function requestOf(write: Write): Parameters<Node["broker"]["produce"]>[1] {
   const { topicId, asked, key, headers, expectedOffset, values } = write;
   const [first = new Uint8Array(0)] = values;

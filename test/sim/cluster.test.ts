@@ -7,7 +7,7 @@ import { findClusterBug, runClusterSeed } from "./cluster/run-seed.ts";
 const QUICK_SEEDS = 80;
 const SEEDS_PER_TEST = 40;
 /**
- * The seed at which the search for each planted bug starts. A bug was last found there, so the search usually ends at once.
+ * The seed at which the search for each planted bug starts. The bug was last found by that seed, so the search usually ends at once.
  * After a change of the simulator, a bug may be found by a later seed.
  */
 const SEARCH_FROM: Record<ClusterBug, number> = {

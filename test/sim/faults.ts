@@ -1,4 +1,5 @@
-// Decides when and how the power, the process, the disk and the clock fail. Faults have their own random number generator.
+// Decides when and how the power, the process, the disk and the clock of a simulated single node fail. Faults have their
+// own random number generator.
 
 import { FatalError } from "../../src/lib/fatal.ts";
 import type { Prng } from "../../src/lib/prng.ts";
@@ -12,12 +13,12 @@ import type { World } from "./world.ts";
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
 
-/** All faults of a simulation. */
+/** Injects and ends the faults of one single-node simulation. */
 export class Faults {
   readonly #world: World;
   readonly #prng: Prng;
   readonly #kinds: string[];
-  /** Bytes of disk space that are temporarily unavailable. */
+  /** Bytes of the simulated disk's space that an injected fault has made temporarily unavailable. */
   #takenBytes = 0;
   #fullUntilStep = 0;
   #stalledUntilStep = 0;
@@ -51,7 +52,7 @@ export class Faults {
         return;
       case "kill":
         this.#world.processDies("anywhere");
-        // The machine may also fail soon afterwards, during the next start.
+        // The simulated machine may also lose power soon after the kill, during the node's next start.
         if (this.#prng.chance(0.5)) this.#world.disk.crashAfterPrimitives(1 + this.#prng.below(15));
         return;
       case "stop":
@@ -82,13 +83,13 @@ export class Faults {
     return isDamage(error) ? this.hasRot : this.hasFailedSync && error.reason === "sync_failed";
   }
 
-  /** Called when the node continues on a reopened disk, which has no pending faults. */
+  /** Called when the simulated node continues on a reopened disk, which has no pending injected faults. */
   onReopened(): void {
     this.hasFailedSync = false;
     this.#stalledUntilStep = 0;
   }
 
-  /** Ends all faults. */
+  /** Ends all injected faults of the simulation. */
   heal(): void {
     this.#world.disk.isStalled = false;
     this.#world.disk.crashAfterPrimitives(Number.POSITIVE_INFINITY);

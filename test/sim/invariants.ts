@@ -1,4 +1,5 @@
-// Conditions that must hold after every step. The checks only read and use no random numbers, so that they do not change
+// Conditions that must hold after every step of a single-node simulation. The checks only read and use no random numbers,
+// so that they do not change
 // the simulation.
 
 import { encodeText } from "../../src/lib/bytes.ts";
@@ -19,7 +20,7 @@ export const newWatermarks = (): Watermarks => ({
   syncedIndex: 0,
 });
 
-/** Checks the order of written, synced, committed and applied entries. */
+/** Checks the order of the node's written, synced, committed and applied log indexes. */
 export function checkIndexes(node: Node, marks: Watermarks): void {
   const { replica } = node;
   const { appliedIndex } = replica;
@@ -42,7 +43,7 @@ export function checkIndexes(node: Node, marks: Watermarks): void {
   marks.syncedIndex = syncedIndex;
 }
 
-/** Compares the state of a recovered node with the model. */
+/** Compares the state of a recovered node with the simulation's model of the expected state. */
 export function checkState(node: Node, shadow: Shadow): void {
   const { state } = node.replica;
   for (const topic of state.topics()) {
@@ -91,7 +92,7 @@ export function checkState(node: Node, shadow: Shadow): void {
   }
 }
 
-/** The slow part of `checkState`: compares retention rules. */
+/** Compares the node's retention rules with the simulation's model. This is the slow part of `checkState`. */
 export function checkRules(node: Node, shadow: Shadow): void {
   claim(hasRules(node, shadow), "The retention rules are not the ones that were set");
 }

@@ -1,4 +1,4 @@
-// The node under test from one start to its end: the production code on a simulated disk and clock.
+// One run of the simulated node, from its start until it stops: the production code on a simulated disk and clock.
 
 import type { Broker } from "../../src/broker/mod.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
@@ -30,14 +30,14 @@ export class Node {
   readonly broker: Broker;
   readonly settings: Plan["settings"][number];
   isTurnRequested = false;
-  /** Whether the recovered state was checked and copied into the model. */
+  /** Whether the node's recovered state was checked and copied into the simulation's model. */
   isSettled = false;
-  /** Time since which the node has always had a request in flight. No pending log entry is older. */
+  /** Time since which the node has had at least one request in flight without interruption. No pending log entry is older. */
   busySinceMs = 0;
-  /** Number of requests without a reply. */
+  /** Number of client requests that the simulated node has not answered yet. */
   inFlight = 0;
 
-  /** Starts the node. Throws the errors of the recovery. */
+  /** Starts the simulated node. Throws if the recovery of its log fails. */
   constructor(options: NodeOptions) {
     const { startNumber, plan, disk, prng, onProduced, onRefused } = options;
     this.startNumber = startNumber;
@@ -79,7 +79,7 @@ export class Node {
     ({ replica: this.replica, broker: this.broker } = liveOf(node));
   }
 
-  /** Runs the turn of the event loop that the node has requested. */
+  /** Runs the event loop pass (turn) that the simulated node has requested. */
   turn(): void {
     this.isTurnRequested = false;
     this.replica.turn();

@@ -4,7 +4,7 @@
 import type { Refusal } from "../../src/model/errors.ts";
 import { claim, type Shadow, type Write } from "./shadow.ts";
 
-/** The reply to a stored produce request. */
+/** A node's success reply to a produce request. */
 export interface Produced {
   readonly firstOffset: number;
   readonly count: number;
@@ -14,7 +14,7 @@ export interface Produced {
   readonly duplicate: number;
 }
 
-/** Checks an acknowledgement and adds the write to the model. */
+/** Checks the acknowledgement of a produce request, and adds the write to the simulation's model. */
 export function acknowledged(
   shadow: Shadow,
   write: Write,
@@ -89,7 +89,7 @@ export interface RefusalContext {
   readonly nextOffsetBefore: number;
 }
 
-/** Checks an error reply. */
+/** Checks that a node's error reply to a produce request is justified. */
 export function refused(
   shadow: Shadow,
   write: Write,
@@ -101,7 +101,7 @@ export function refused(
   const topic = shadow.topics.get(write.topicId);
   const isDuplicate = shadow.owners(write).some(
     (owner) =>
-      // Count only earlier requests: this reply may arrive after a later request has used the key.
+      // Count only earlier requests: this reply may arrive after a later request has used the same idempotency key.
       owner.id < write.id && !shadow.mayHaveExpired(owner, context.startNumber, context.now),
   );
   switch (refusal.code) {

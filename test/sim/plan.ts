@@ -6,23 +6,23 @@ import type { LogLimits } from "../../src/log/mod.ts";
 import type { Tuning } from "../../src/replica/tuning.ts";
 import { drawTuning } from "./tuning.ts";
 
-/** The faults that can happen in a simulation. */
+/** The kinds of faults that one single-node simulation may inject. */
 export interface FaultPlan {
-  /** The power fails between two disk operations. */
+  /** Simulated fault: the power fails between two disk operations. */
   readonly power: boolean;
-  /** The power fails inside a file operation, for example during a background job or a recovery. */
+  /** Simulated fault: the power fails inside a file operation, for example during a background job or a recovery. */
   readonly primitive: boolean;
-  /** The process is killed, but the machine continues. */
+  /** Simulated fault: the node's process is killed, but the machine keeps running. */
   readonly kill: boolean;
-  /** The node is stopped normally and started again. */
+  /** Simulated event: the node shuts down cleanly and is started again. */
   readonly stop: boolean;
   readonly stall: boolean;
   readonly full: boolean;
-  /** The wall clock jumps by up to a year. */
+  /** Simulated fault: the wall clock jumps by up to a year. */
   readonly clock: boolean;
-  /** An fsync fails, and the machine fails afterwards. */
+  /** Simulated fault: an fsync fails, and the machine fails afterwards. */
   readonly sync: boolean;
-  /** One synced sector is damaged, which ends the run. */
+  /** Simulated fault: one synced disk sector is corrupted, which ends the simulation. */
   readonly rot: boolean;
 }
 
@@ -30,9 +30,9 @@ export interface FaultPlan {
 export interface Plan {
   readonly steps: number;
   readonly limits: LogLimits;
-  /** Thresholds that differ from production. `limits` contains those of the log. */
+  /** The simulated node's tuning thresholds that differ from production. The log's thresholds are in `limits`. */
   readonly tuning: Tuning;
-  /** Segment sizes, used in turn by each start of the node. */
+  /** Log segment sizes. Each restart of the simulated node uses the next size in the list. */
   readonly segmentSizes: readonly number[];
   readonly settings: readonly {
     readonly idempotencyTtlMs: number;
@@ -40,7 +40,7 @@ export interface Plan {
   }[];
   readonly reads: "microtask" | "step";
   readonly faults: FaultPlan;
-  /** Average number of steps between two faults. */
+  /** Average number of simulation steps between two injected faults. */
   readonly faultSteps: number;
   /** Relative frequencies of the simulation's steps: a disk operation, a client request, or an advance of the clock. */
   readonly weights: { readonly disk: number; readonly client: number; readonly time: number };
@@ -50,22 +50,22 @@ export interface Plan {
   readonly partitionsMax: number;
   /** Share of produce requests with an idempotency key. */
   readonly keyedShare: number;
-  /** Share of requests that are not produce requests. */
+  /** Share of the simulated clients' requests that are not produce requests. */
   readonly controlShare: number;
   readonly hasRetention: boolean;
-  /** Whether reclaiming of disk space is forced every second. */
+  /** Whether the simulation forces the node to reclaim disk space every second. */
   readonly isHurried: boolean;
-  /** Whether clients delete records all the time. */
+  /** Whether the simulated clients delete records all the time. */
   readonly isWasteful: boolean;
 }
 
-/** A time to live that never runs out, even after a jump of the clock. */
+/** A TTL so long that nothing expires in a simulation, even after a jump of the clock. */
 export const TTL_MS_HUGE = 8e15;
 export const KEYS_MAX_HUGE = 1_000_000;
 
 const KIB = 1024;
 
-/** Creates the plan of a simulation. */
+/** Draws the random parameters (the plan) of a single-node simulation. */
 export function drawPlan(prng: Prng): Plan {
   const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
   const reclaim = prng.fork("reclaim");
@@ -91,7 +91,7 @@ export function drawPlan(prng: Prng): Plan {
       slabBytes: pick([16, 32, 48]) * KIB,
       tailBytes: pick([16, 64, 256]) * KIB,
       mergeBytesMin: pick([512, 2048, 1 << 20]),
-      // With the smallest size, the first write after a start needs a new segment.
+      // Size of the segment that the node creates at startup. With the smallest size, the first write already needs a new segment.
       startSegmentBytes: [segmentBytes, 4200, 5 * KIB][start.below(3)] as number,
       segmentsKept: [0, 0, 1, 3][reclaim.below(4)] as number,
       reclaimBytesPerSecond: [64 * KIB, 1 << 22, 1 << 30][reclaim.below(3)] as number,

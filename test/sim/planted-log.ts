@@ -1,5 +1,5 @@
-// How planted bugs change the bytes of a segment: they repair checksums that recovery should reject, and find the end of
-// the complete writes.
+// Helpers with which planted bugs tamper with a segment file: they repair checksums that recovery should reject, and find the
+// end of the complete writes.
 
 import { viewOf } from "../../src/lib/bytes.ts";
 import { crc32 } from "../../src/lib/checksum.ts";
@@ -19,7 +19,7 @@ import {
 import { verifyChunks } from "../../src/log/format/segment-scan.ts";
 import { COMMAND, CommandCursor } from "../../src/model/command-codec.ts";
 
-/** End of the last complete write; start of the data if there is none. */
+/** The end position of the last complete write in a segment file; the start of the segment's data if there is none. */
 export function endOfWholeWrites(bytes: Uint8Array): number {
   const view = viewOf(bytes);
   const segment = decodeSegmentHeader(bytes);
@@ -44,7 +44,7 @@ export function endOfWholeWrites(bytes: Uint8Array): number {
   }
 }
 
-/** Recomputes the checksums of every entry. Returns whether any changed. */
+/** Recomputes the checksums of every log entry in a segment file. Returns whether any checksum changed. */
 export function mendChecksums(bytes: Uint8Array): boolean {
   const view = viewOf(bytes);
   const segment = decodeSegmentHeader(bytes);

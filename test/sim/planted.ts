@@ -12,7 +12,7 @@ import type { SimFile } from "../support/sim/file.ts";
 import type { Node } from "./node.ts";
 import { endOfWholeWrites, mendChecksums } from "./planted-log.ts";
 
-/** All planted bugs. */
+/** The names of all bugs that can be planted in a simulated single node, to prove that the simulation finds them. */
 export const BUGS = [
   "ack_before_sync",
   "accept_torn_entry",
@@ -70,12 +70,12 @@ export function plantBug(bug: BugName | undefined, node: Node): void {
   const add = unapplied.add.bind(unapplied);
   unapplied.add = (entry) => {
     add(entry);
-    // The node reuses the memory of a write that is still in progress.
+    // Planted bug: the node reuses the buffer of a disk write that is still in progress.
     Object.defineProperty(entry.slab, "pins", { get: () => 0, set: () => undefined });
   };
 }
 
-/** Planted bug: reclaiming space does not copy some live records. */
+/** Planted bug: when the node reclaims disk space, it fails to copy some live records. */
 function forgetRecords(disk: SimDisk): void {
   const run = disk.run.bind(disk);
   disk.run = (job, token) => {
@@ -85,7 +85,7 @@ function forgetRecords(disk: SimDisk): void {
   };
 }
 
-/** Planted bug: the node assumes that the saved state includes more entries than it does. */
+/** Planted bug: the node assumes that its state snapshot covers more log entries than it does. */
 function overstateBase(disk: SimDisk): void {
   const poll = disk.poll.bind(disk);
   disk.poll = () =>
@@ -109,14 +109,14 @@ class EarlyUnlinks extends SimDirectory {
       for (const kind of ["log", "archive"] as const)
         if (incoming.includes(sequence) && this.size(fileName(sequence, kind)) !== undefined) {
           super.remove(fileName(sequence, kind));
-          // A power failure in the next operation reveals the bug.
+          // Schedule a power failure for the next file operation, which reveals the planted bug.
           this.crashAfterPrimitives(2);
         }
     super.syncDirectory();
   }
 }
 
-/** Planted bug: archives are not synced before the manifest names them. */
+/** Planted bug: archive files (live records copied out of old segments) are not synced before the manifest lists them. */
 class UnsyncedArchives extends SimDirectory {
   override sync(name: string): void {
     if (!name.endsWith(".archive")) super.sync(name);

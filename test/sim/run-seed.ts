@@ -8,7 +8,7 @@ export interface SeedResult {
   readonly seed: number;
   /** The error that ended the simulation; undefined if it passed. */
   readonly failure: unknown;
-  /** Hash of all events. */
+  /** Hash of all events of the simulation. Two runs of the same seed must have the same hash. */
   readonly hash: number;
   readonly steps: number;
   readonly writes: number;

@@ -30,7 +30,7 @@ const { values } = parseArgs({
   },
 });
 
-/** Runs one seed. */
+/** A function that runs one seed of a simulation. */
 type Run = (seed: number, keepTrace: boolean) => SeedResult;
 
 const run = values.usage
@@ -81,7 +81,7 @@ function one(seed: number): number {
   return 0;
 }
 
-/** Skips seeds in which the bug cannot occur. */
+/** Searches for a seed that detects a planted bug in a cluster. Skips seeds in which the bug cannot occur. */
 function find(bug: (typeof CLUSTER_BUGS)[number]): number {
   const found = findClusterBug(bug, from, count);
   if (found !== undefined) return report(run(found.seed, true), true);

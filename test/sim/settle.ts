@@ -1,5 +1,5 @@
-// Checks what a node must contain after a restart: all acknowledged writes, and the writes without a reply up to some
-// point, each of them completely. Updates the model only if everything is correct.
+// Checks what a simulated node must contain after a restart: all acknowledged writes, and a prefix of the unanswered writes,
+// each of them complete. Updates the simulation's model only if everything is correct.
 
 import { encodeText, sameBytes } from "../../src/lib/bytes.ts";
 import { RecordCursor, type RecordSlice } from "../../src/model/record.ts";
@@ -54,7 +54,7 @@ const isSame = (left: Uint8Array | undefined, right: Uint8Array | undefined): bo
     ? left === right
     : sameBytes(left, 0, left.length, right);
 
-/** Whether a record equals record `index` of a write. */
+/** Whether a record that was read equals record number `index` of a produce request. */
 export function isRecordOf(record: ReadRecord, write: Write, index: number): boolean {
   return (
     isSame(record.value, write.values[index]) &&
@@ -63,7 +63,7 @@ export function isRecordOf(record: ReadRecord, write: Write, index: number): boo
   );
 }
 
-/** Compares a recovered node with the model, and adds the surviving writes to the model. */
+/** Compares a recovered node with the simulation's model, and adds the unanswered writes that survived to the model. */
 export function settle(node: Node, shadow: Shadow, read: ReadRange): void {
   const { state } = node.replica;
   claim(
@@ -81,7 +81,7 @@ export function settle(node: Node, shadow: Shadow, read: ReadRange): void {
     shadow,
     kept.map(({ write }) => write),
   );
-  // Idempotency keys are numbered in the order of their entries.
+  // Sort the surviving writes, because the model numbers idempotency keys in the order of their log entries.
   kept.sort((left, right) => left.write.id - right.write.id);
   const before = new Set(kept.map(({ write }) => write.id));
   for (const { write, partition, offset } of kept) shadow.store(write, partition, offset);
@@ -112,7 +112,7 @@ function settleTopics(node: Node, shadow: Shadow): void {
   }
   for (const { id, name, partitions, rule } of found) {
     const known = shadow.topics.get(id);
-    // Requests without a reply may have created the topic or added partitions.
+    // Requests that got no reply before the crash may have created the topic or added partitions.
     const asked = [...shadow.controls].filter(
       (control) => control.kind === "create" && control.name === name,
     );
@@ -175,8 +175,8 @@ function settlePartition(
       (candidate) =>
         candidate.contentId === id &&
         candidate.fate === "unknown" &&
-        // Offsets follow the order of the requests. Skip an earlier request with the same key, which may have got its
-        // reply.
+        // Offsets follow the order of the requests. So skip an earlier request with the same idempotency key, which may have got
+        // its reply.
         candidate.id > (kept.at(-1)?.write.id ?? 0) &&
         candidate.topicId === topic.id &&
         (candidate.asked < 0 || candidate.asked === partition) &&
@@ -187,7 +187,7 @@ function settlePartition(
       write !== undefined,
       `${where} has at ${record.offset} what nobody waits for: content ${id}, which is ${shadow.writes[id - 1]?.fate}`,
     );
-    // Earlier surviving writes with the same idempotency key. They are in the same partition.
+    // The earlier writes to this partition that survived the crash and have the same idempotency key.
     const owners = kept
       .map((other) => other.write)
       .filter(
@@ -227,7 +227,7 @@ function settleGroups(node: Node, topic: ShadowTopic, partition: number): void {
   }
 }
 
-/** Checks that the writes without a reply survived up to some point in the log, and none after it. */
+/** Checks that the unanswered writes that survived a crash form a prefix: all up to some point in the log, and none after it. */
 function settlePrefix(shadow: Shadow, kept: readonly Write[]): void {
   const last = Math.max(0, ...kept.map(({ id }) => id));
   for (const write of shadow.writes) {
@@ -265,7 +265,7 @@ function replace<K, V>(into: Map<K, V>, from: ReadonlyMap<K, V>): void {
   for (const [key, value] of from) into.set(key, value);
 }
 
-/** Whether all retention rules of the node equal those of the model. */
+/** Whether all retention rules of the node equal those of the simulation's model. */
 export function hasRules(node: Node, shadow: Shadow): boolean {
   const { state } = node.replica;
   const isRule = (rule: ShadowRule, wanted: ShadowRule | undefined): boolean =>
@@ -311,7 +311,7 @@ function settleKeys(node: Node, shadow: Shadow): void {
         claim(isOver, `Key ${write.idempotencyKey} of write ${owner.id} is forgotten`);
         continue;
       }
-      // A key that may have expired can exist twice until the next key removes the first one.
+      // An idempotency key that may have expired can exist twice, until adding the next key evicts the older copy.
       claim(
         found.firstOffset === owner.firstOffset ||
           shadow.mayHaveExpired(owner, node.startNumber, Number.MAX_SAFE_INTEGER),

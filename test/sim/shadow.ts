@@ -1,22 +1,22 @@
-// A model of the expected state in plain maps and arrays: all acknowledged requests in order. The simulation compares the
-// node with the model. After a crash, it adds the writes that survived without a reply.
+// A model of a simulated node's expected state in plain maps and arrays: all acknowledged requests in order. The simulation compares the
+// node with the model. After a crash, the simulation adds to the model the writes that survived without a reply.
 
 import { encodeHeaders, recordSize } from "../../src/model/record.ts";
 
-/** The node broke a guarantee. */
+/** The error that a simulation throws when a node has violated a guarantee. */
 export class Violation extends Error {
   override readonly name = "Violation";
 }
 
-/** Ends the run with `message` if `condition` is false. */
+/** Fails the simulation with `message` if `condition` is false. */
 export function claim(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Violation(message);
 }
 
-/** A produce request and its outcome. */
+/** A simulated client's produce request and its outcome. */
 export interface Write {
   readonly id: number;
-  /** The id of the write with the same content: this write, or the one that it repeats. */
+  /** The id that determines this write's record values: its own id, or that of the write that it retries. */
   readonly contentId: number;
   /** How often the node had started when the write was sent. */
   readonly startNumber: number;
@@ -31,7 +31,7 @@ export interface Write {
   readonly fingerprint: string;
   /** The earliest possible timestamp of the write's log entry. */
   readonly openedMs: number;
-  /** Time of the request, which is the latest possible timestamp of its entry. */
+  /** Time at which the produce request was sent, which is the latest possible timestamp of its log entry. */
   readonly sentMs: number;
   /** Writes that held the same idempotency key when this write was sent. The key may expire before the reply arrives. */
   readonly ownersBefore: readonly Write[];
@@ -42,7 +42,7 @@ export interface Write {
   keyedOrdinal: number;
 }
 
-/** A record in the log. */
+/** A record that the simulation's model expects in the node's log. */
 export interface StoredRecord {
   readonly write: Write;
   readonly index: number;
@@ -51,7 +51,7 @@ export interface StoredRecord {
 /** Expected state of a partition. */
 export interface ShadowPartition {
   readonly records: StoredRecord[];
-  /** Total size of the records before each offset. */
+  /** For each offset: the total size in bytes of the partition's records before that offset. */
   readonly bytesUpTo: number[];
   floor: number;
   /** Offsets up to which clients asked to delete records. */
@@ -64,7 +64,7 @@ export interface ShadowTopic {
   readonly name: string;
   /** The topic's partitions. Their number never decreases. */
   readonly partitions: ShadowPartition[];
-  /** Committed offsets, by `partition/group`. */
+  /** The committed offsets of the topic's consumer groups, keyed by `partition/group`. */
   readonly groups: Map<string, { committed: number; readonly attempted: Set<number> }>;
   isAlive: boolean;
   /** Whether a client has asked to delete the topic, and the outcome is unknown. */
@@ -77,7 +77,7 @@ export interface ShadowRule {
   readonly maxBytes: number;
 }
 
-/** A change of topics or rules with an unknown outcome. */
+/** A request to change topics or retention rules whose outcome is unknown. */
 export type PendingControl =
   | {
       readonly kind: "create";
@@ -89,31 +89,31 @@ export type PendingControl =
 
 const NO_RULE: ShadowRule = { ttlMs: 0, maxBytes: 0 };
 
-/** The expected state of the node. */
+/** The model of the state that the simulated node is expected to have. */
 export class Shadow {
   readonly topics = new Map<number, ShadowTopic>();
   readonly writes: Write[] = [];
-  /** Writes by `topic key`: at most one per partition, oldest first. */
+  /** The stored writes of each idempotency key, keyed by `topic key`: at most one per partition, oldest first. */
   readonly keys = new Map<string, readonly Write[]>();
-  /** Retention rules, by `*`, `topic` or `topic/partition`. */
+  /** The expected retention rules, keyed by `*` (the whole node), `topic` or `topic/partition`. */
   readonly rules = new Map<string, ShadowRule>();
   readonly controls = new Set<PendingControl>();
-  /** Requested commits by `topic name/partition/group`. The name stays the same if a topic is deleted and created again. */
+  /** Requested offset commits, keyed by `topic name/partition/group`. The name stays the same if a topic is deleted and created again. */
   readonly #attempts = new Map<string, Set<number>>();
   /** Unanswered requests to delete records, by `topic name/partition`: a recreated topic keeps its name, but not its id. */
   readonly #floorsAsked = new Map<string, Set<{ upTo: number }>>();
   keyedCount = 0;
-  /** Highest acknowledged log index. */
+  /** The highest log index that the node has acknowledged to a client. */
   acknowledgedIndex = 0;
-  /** The smallest limits for idempotency keys that any run of the node used. */
+  /** The smallest TTL and the smallest maximum number of idempotency keys with which the simulated node is ever started. */
   ttlMsMin = Number.MAX_SAFE_INTEGER;
   keysMaxMin = Number.MAX_SAFE_INTEGER;
   /** Whether retention may have deleted records. */
   mayRetain = false;
-  /** Whether time may have jumped at a restart. */
+  /** Whether the simulated wall clock may have jumped at a restart of the node. */
   clockJumps = false;
 
-  /** Finds an existing topic by name. */
+  /** Finds a topic that has not been deleted, by name. */
   byName(name: string): ShadowTopic | undefined {
     return [...this.topics.values()].find((topic) => topic.isAlive && topic.name === name);
   }
@@ -130,7 +130,7 @@ export class Shadow {
     return found;
   }
 
-  /** Adds a created topic. */
+  /** Adds a newly created topic to the model. */
   created(id: number, name: string, partitions: number): ShadowTopic {
     claim(!this.topics.has(id), `Topic id ${id} was given twice`);
     claim(
@@ -151,7 +151,7 @@ export class Shadow {
     return topic;
   }
 
-  /** Adds partitions to a topic up to this number. */
+  /** Grows a topic in the model to `partitions` partitions. */
   grown(id: number, partitions: number): void {
     const topic = this.topics.get(id);
     claim(topic !== undefined, `Topic ${id} was never made`);
@@ -170,16 +170,16 @@ export class Shadow {
     return found;
   }
 
-  /** Earlier writes with the same key that this write may duplicate: in the requested partition, or in all. */
+  /** Earlier writes with the same idempotency key that `write` may duplicate: in the requested partition, or in any partition. */
   owners(write: Write): readonly Write[] {
     if (write.idempotencyKey === undefined) return [];
     const owners = this.keys.get(`${write.topicId} ${write.idempotencyKey}`) ?? [];
     return owners.filter(({ partition }) => write.asked < 0 || write.asked === partition);
   }
 
-  /** Whether the node may have forgotten an idempotency key. */
+  /** Whether the node may have expired or evicted the idempotency key of the write `owner`. */
   mayHaveExpired(owner: Write, startNumber: number, now: number): boolean {
-    // The node rewrites idempotency keys of quiet topics to keep them, which can evict other keys early.
+    // The node rewrites the idempotency keys of rarely written topics to keep them, which can evict other keys early.
     if (this.keyedCount - owner.keyedOrdinal >= this.keysMaxMin / 3) return true;
     if (this.ttlMsMin > 1e12) return false;
     return (
@@ -188,7 +188,7 @@ export class Shadow {
     );
   }
 
-  /** Adds a write to the end of its partition. */
+  /** Appends the records of a write to their partition in the model. */
   store(write: Write, partition: number, firstOffset: number): void {
     const { records, bytesUpTo } = this.partition(write.topicId, partition);
     claim(
@@ -211,7 +211,7 @@ export class Shadow {
     this.keys.set(name, [...others, write]);
   }
 
-  /** The effective rule of a partition. Each field comes from the narrowest level that sets it. */
+  /** A partition's effective retention rule. Each field comes from the most specific level that sets it: partition, topic or node. */
   ruleOf(topicId: number, partition: number): ShadowRule {
     const levels = [`${topicId}/${partition}`, `${topicId}`, "*"].map(
       (level) => this.rules.get(level) ?? NO_RULE,
@@ -227,7 +227,7 @@ export class Shadow {
   }
 }
 
-/** A value that contains the id of its write. All other bytes follow from the id. */
+/** Creates a record value that contains the id of its write. All other bytes are derived from that id. */
 export function contentOf(writeId: number, index: number, bytes: number): Uint8Array {
   const value = new Uint8Array(Math.max(8, bytes));
   for (let i = 8; i < value.length; i++) value[i] = (writeId * 31 + index * 7 + i * 13) & 255;
@@ -236,6 +236,6 @@ export function contentOf(writeId: number, index: number, bytes: number): Uint8A
   return value;
 }
 
-/** Headers of a write. */
+/** The encoded record headers of a simulated write, which contain the write's id. */
 export const headersOf = (writeId: number): Uint8Array =>
   encodeHeaders([["ce-id", String(writeId)]]);

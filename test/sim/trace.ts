@@ -1,4 +1,4 @@
-// The events of a run, one per line, and their hash. Two runs of a seed must have the same hash.
+// The trace of a single-node simulation: its events, one per line, and their hash. Two runs of a seed must have the same hash.
 // Columns: step | monotonic ms | number of node starts | event | details
 
 import { encodeText } from "../../src/lib/bytes.ts";
@@ -12,7 +12,7 @@ export class Trace {
   startNumber = 0;
   readonly #isKept: boolean;
 
-  /** @param isKept Whether to keep all lines, or only their hash. */
+  /** @param isKept Whether to keep all lines of the simulation's trace, or only their hash. */
   constructor(isKept: boolean) {
     this.#isKept = isKept;
   }

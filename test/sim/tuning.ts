@@ -1,4 +1,4 @@
-// Random values for every threshold of the modules, most of them small: an effect that needs a thousand deleted keys in
+// The simulations' random values for every tuning threshold of the modules, most of them small: an effect that needs a thousand deleted keys in
 // production needs one here. A new field in a module's tuning must get its values here, otherwise this file does not
 // compile.
 
@@ -8,15 +8,15 @@ import type { LogTuning } from "../../src/log/tuning.ts";
 import type { NodeTuning } from "../../src/node/mod.ts";
 import type { ReplicaTuning } from "../../src/replica/tuning.ts";
 
-/** Small values to try for each threshold. Empty: the value is chosen elsewhere, or a small one would refuse all requests. */
+/** Small values to try for each tuning threshold. Empty: the value is chosen elsewhere, or a small one would refuse all requests. */
 type Choices<Fields> = { readonly [Name in keyof Fields]-?: readonly number[] };
 
 const REPLICA: Choices<ReplicaTuning> = {
-  // Time budgets get no random values: simulated time stands still during an event loop turn, so work is counted instead.
+  // Time budgets get no random values: simulated time stands still during an event loop pass, so work is counted instead.
   turnBudgetMs: [],
   slowTurnLogMs: [],
   wokenPerTurnMax: [1, 3],
-  // At least one round of background work per tick.
+  // Keep the interval short enough for at least one round of background work per timer tick.
   upkeepIntervalMs: [0, 200],
   idleFrameMs: [0, 500],
   roomIntervalMs: [0, 100],
@@ -109,7 +109,7 @@ const BROKER: Choices<BrokerTuning> = {
 const RAFT: Choices<NonNullable<NodeTuning["raft"]>> = {
   inflightBytesMax: [1, 1000],
   inflightMessagesMax: [1, 2],
-  // A candidate sends at most eleven requests for votes while it writes its own vote to the disk.
+  // The limit on messages that wait for a disk write must hold a candidate's vote requests, of which there are at most eleven.
   heldMessagesMax: [12],
 };
 
@@ -133,7 +133,7 @@ const KV: Choices<NonNullable<NodeTuning["kv"]>> = {
 };
 
 const LOG: Choices<LogTuning> = {
-  // The simulation plan (plan.ts) chooses the following thresholds.
+  // These tuning thresholds get no values here, because the simulation's plan (plan.ts) chooses them.
   mergeBytesMin: [],
   segmentsKept: [],
   reclaimBytesPerSecond: [],
@@ -147,7 +147,7 @@ const LOG: Choices<LogTuning> = {
   reclaimSourcesMax: [1, 2],
   reclaimAgainMs: [0, 500],
   rangesPerStepMax: [1, 3],
-  // One read must cover the write frame and the header of an entry.
+  // One read from a segment file must cover a write's frame and the header of a log entry.
   readPieceBytes: [500, 4000],
   chunkBlockBytes: [1, 100],
   readBuffersKept: [0, 1],
@@ -159,19 +159,19 @@ const LOG: Choices<LogTuning> = {
   entryPlacesMax: [1, 2],
 };
 
-/** Thresholds for the nodes of a simulation. */
+/** The randomly chosen tuning thresholds for the nodes of a simulation. */
 export interface DrawnTuning {
   readonly tuning: NodeTuning;
   readonly log: Partial<LogTuning>;
 }
 
-/** Chooses all thresholds. Some seeds keep most defaults, because many small values can hide each other's effects. */
+/** Chooses a simulation's tuning thresholds. Some seeds keep most defaults, because many small values can hide each other's effects. */
 export function drawTuning(prng: Prng): DrawnTuning {
   const share = [0, 0.2, 0.5, 0.9][prng.below(4)] as number;
   const draw = <Fields extends object>(choices: Choices<Fields>): Partial<Fields> => {
     const drawn: Record<string, number> = {};
     for (const [name, values] of Object.entries<readonly number[]>(choices)) {
-      // Each field has its own random number generator, so that a new field does not change the others.
+      // Each tuning threshold has its own random number generator, so that adding a threshold does not change the others' values.
       const own = prng.fork(name);
       if (values.length > 0 && own.chance(share))
         drawn[name] = values[own.below(values.length)] as number;
@@ -186,7 +186,7 @@ export function drawTuning(prng: Prng): DrawnTuning {
       kv: draw(KV),
       broker: draw(BROKER),
     },
-    // The large buffers of production would take most of the time of a simulation.
+    // Use small log buffers: the large buffers of production would take most of a simulation's time.
     log: { readPieceBytes: 16 << 10, chunkBlockBytes: 4 << 10, ...draw(LOG) },
   };
 }

@@ -1,6 +1,6 @@
-// One node under typical load: sessions, locks, counters, documents, many tenants, partitions with retention. Most
+// Simulates one node under typical load: sessions, locks, counters, documents, many tenants, partitions with retention. Most
 // thresholds are small random values. The simulation checks totals: expired data is deleted, memory is released, a restart
-// finds the same data, and no turn does too much work.
+// finds the same data, and no event loop pass (turn) does too much work.
 
 import { KeyValues } from "../../src/broker/key-values.ts";
 import { KvState } from "../../src/kv/mod.ts";
@@ -14,10 +14,10 @@ import { claim } from "./shadow.ts";
 import { Trace } from "./trace.ts";
 import { drawTuning } from "./tuning.ts";
 
-/** Work limits for one turn of the event loop: a thousandth of what a node may store, or a few milliseconds. */
+/** Limits for the work in one event loop pass (turn): a thousandth of what a node may store, or a few milliseconds. */
 const TURN_KEYS_MAX = 2000;
 const TURN_BYTES_MAX = 1 << 20;
-/** Number of keys that no client uses; more than a turn may visit. */
+/** Number of stored keys that no client uses. It exceeds the number of keys that one event loop pass may visit. */
 const IDLE_KEYS = 2500;
 /** Milliseconds within which the node must delete all expired data. */
 const GONE_MS_MAX = 600_000;
@@ -38,14 +38,14 @@ const WORKLOADS = [
 ] as const;
 type Workload = (typeof WORKLOADS)[number];
 
-/** The expected value of a key. */
+/** The expected value of a key in the key-value store. */
 interface KnownKey {
   readonly value: string;
-  /** The key may be deleted from this time on, and must be deleted some time later. */
+  /** The key's expiry time: the node may delete the key from then on, and must delete it some time later. */
   readonly endsMs: number;
 }
 
-/** Planted bugs, to prove that the simulation finds them. */
+/** Bugs that can be planted in the simulation of typical use, to prove that it finds them. */
 export const USAGE_BUGS = [
   "floor_ignored",
   "pass_ends_early",
@@ -54,13 +54,14 @@ export const USAGE_BUGS = [
 ] as const;
 export type UsageBug = (typeof USAGE_BUGS)[number];
 
-/** Number of partitions that the planted bug `pass_ends_early` leaves to retention. */
+/** With the planted bug `pass_ends_early`, retention checks only this many partitions of a topic. */
 const PARTITIONS_REACHED = 10;
 const { floorOf } = KeyValues.prototype;
 const { add } = FloorWalk.prototype;
 const { forExpired, sweep } = KvState.prototype;
 
 /**
+ * Plants a bug in the simulation of typical use:
  * - `floor_ignored`: the leader continues the versions of a deleted key, although those of its namespace are higher.
  * - `pass_ends_early`: retention checks only the first partitions of a topic.
  * - `deleted_keys_kept`: the node never releases the memory of deleted keys.
@@ -84,7 +85,7 @@ function plant(bug: UsageBug | undefined): void {
       : forExpired;
 }
 
-/** The clients of one node, from the start of a seed to its end. */
+/** Runs the clients of one simulated node for one seed of the simulation of typical use. */
 class Usage {
   readonly trace: Trace;
   node: SimNode;
@@ -124,7 +125,7 @@ class Usage {
         tailBytes: 1 << 20,
       },
       brokerLimits: { keysMax: 1e6, bytesMax: 1 << 20, namespacesMax: 30 },
-      // The same formula as in `main.ts`: twice the storage limit and 64 pages.
+      // The key-value store's memory limit, by the same formula as in `main.ts`: twice the storage limit plus 64 pages.
       keyMemoryBytesMax: 2 * (1 << 20) + 64 * (tuning.kv?.pageBytes ?? KV_TUNING.pageBytes),
     };
     this.trace.event("plan", JSON.stringify({ workloads: this.#workloads, tuning, log }));
@@ -140,7 +141,7 @@ class Usage {
     return this.node.clock.monotonic;
   }
 
-  /** Fails if a turn does too much work. */
+  /** Fails the simulation if one event loop pass (turn) does too much work. */
   #watch(): void {
     const { node } = this;
     const { kv, log } = node.replica;
@@ -175,7 +176,7 @@ class Usage {
     this.#leave(memoryBytes);
   }
 
-  /** Creates keys that are never deleted. */
+  /** Fills the key-value store with keys that are never deleted. */
   #fill(): void {
     for (let at = 0; at < IDLE_KEYS; at += 250)
       this.#change(
@@ -223,7 +224,7 @@ class Usage {
       case "counters":
         return [put("counters", `c${this.#prng.below(3)}`, `${this.#number++}`)];
       case "documents": {
-        // All documents grow together, and start again when they are large.
+        // The values of all document keys grow together, and start small again when they have become large.
         const step = Math.floor(this.#number++ / 20);
         const bytes = Math.floor(40 * 1.2 ** (step % 30)) % this.#documentBytesMax;
         return Array.from({ length: 10 }, () =>
@@ -248,7 +249,7 @@ class Usage {
     }
   }
 
-  /** Sends a change of keys. The node processes such changes in the order in which they are sent. */
+  /** Sends a change of the key-value store. The node processes such changes in the order in which they are sent. */
   #change(steps: readonly KeyStep[]): void {
     this.trace.event("change", steps.map(({ namespace, key }) => `${namespace}/${key}`).join(" "));
     this.#waiting.push({ waiter: this.node.sendKeys(steps), steps });
@@ -287,7 +288,7 @@ class Usage {
     );
   }
 
-  /** Retention keeps the newest chunk of a partition, so this chunk gets a single record. */
+  /** Writes one last single record to each partition, because retention always keeps a partition's newest batch (chunk). */
   #endRecords(): void {
     if (!this.#workloads.includes("records")) return;
     this.node.rest();
@@ -326,7 +327,7 @@ class Usage {
     );
   }
 
-  /** A partition that still has more than its newest record, although all have expired. */
+  /** Finds a partition that still has more than its newest record, although all its records have expired. */
   #oldPartition(): number | undefined {
     if (!this.#workloads.includes("records")) return undefined;
     const topic = this.node.replica.state.byId(this.#topicId);
@@ -337,7 +338,7 @@ class Usage {
     return at === -1 ? undefined : at;
   }
 
-  /** Checks that exactly the expected keys exist. */
+  /** Checks that the key-value store contains exactly the expected keys. */
   #look(): void {
     const { kv } = this.node.replica;
     let found = 0;

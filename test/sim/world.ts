@@ -17,12 +17,12 @@ import { recordsOf, settle } from "./settle.ts";
 import { claim, Shadow, Violation } from "./shadow.ts";
 import { Trace } from "./trace.ts";
 
-/** Interval between two ticks in milliseconds, as in production. */
+/** Interval between two timer ticks of the node in milliseconds, as in production. */
 const TICK_MS = 50;
 const COMPACTION_MS = 1000;
-/** Number of steps within which the node must become ready and store a write after all faults have ended. */
+/** Number of simulation steps within which the node must become ready and store a write after all faults have ended. */
 const LIVENESS_STEPS_MAX = 20_000;
-/** Wall clock time at the start. */
+/** Simulated wall clock time at the start of a simulation, in milliseconds since the epoch. */
 const EPOCH_MS = 1_700_000_000_000;
 
 /** A simulation of one node. */
@@ -34,12 +34,12 @@ export class World {
   readonly bug: BugName | undefined;
   disk: SimDisk;
   node: Node | undefined;
-  /** Simulated milliseconds since the start of the run. */
+  /** Simulated milliseconds since the start of the simulation. */
   now = 0;
   wallSkewMs = 0;
-  /** Whether the disk was full at any time since the node started. */
+  /** Whether the simulated disk was full at any time since the node started. */
   mayBeFull = false;
-  /** Whether the run has ended early because the node found a damaged sector. */
+  /** Whether the simulation has ended early because the node found a damaged sector. */
   isOver = false;
   readonly #clients: Clients;
   readonly #faults: Faults;
@@ -48,7 +48,7 @@ export class World {
   #nextTickMs = TICK_MS;
   #nextCompactionMs = COMPACTION_MS;
   #marks = newWatermarks();
-  /** Errors of promises; checked after each step. */
+  /** Errors of rejected promises. The simulation checks them after each step. */
   readonly #thrown: unknown[] = [];
 
   constructor(
@@ -97,7 +97,7 @@ export class World {
     });
   }
 
-  /** Runs one event and checks the node. */
+  /** Runs one simulation event and checks the node's invariants. */
   #step(): void {
     this.trace.step += 1;
     this.trace.now = this.now;
@@ -161,7 +161,7 @@ export class World {
     }
   }
 
-  /** Runs one event. Simulated crashes and expected failures of the node are not errors. */
+  /** Runs one simulation event. Simulated crashes and expected failures of the node are not errors. */
   #guard(act: () => void): void {
     try {
       act();
@@ -169,7 +169,7 @@ export class World {
       if (error instanceof SimCrash) this.powerFails("in a primitive");
       else if (error instanceof FatalError) this.#died(error);
       else if (error instanceof DamagedRecords && this.#faults.hasRot) {
-        // A single node continues without the damaged records, so the model no longer applies.
+        // A single node continues without the damaged records, so the simulation's model no longer matches its data.
         this.trace.event("damage", error.message);
         this.isOver = true;
       } else throw error;
@@ -190,7 +190,7 @@ export class World {
     else this.powerFails("after a failed sync");
   }
 
-  /** Starts a node on the current disk. The start may fail and be repeated. */
+  /** Starts a node on the current simulated disk. The start may fail and be retried. */
   start(): void {
     this.#startNumber += 1;
     this.trace.startNumber = this.#startNumber;
@@ -247,7 +247,7 @@ export class World {
         const found = this.#wait(node, node.broker.read(request), (batch) =>
           recordsOf(batch.slices, from),
         );
-        // The records are copies: the next read can use the same buffer.
+        // The decoded records are copies, so the next read can reuse the read buffer.
         node.replica.log.reader.buffers.recycle();
         claim(found.length > 0, `Reading ${topicId}/${partition} ends at ${from} of ${nextOffset}`);
         records.push(...found);
@@ -258,7 +258,7 @@ export class World {
     this.trace.event("settled", `applied ${node.replica.appliedIndex}`);
   }
 
-  /** Runs disk operations until the reply arrives. */
+  /** Runs the simulated disk's operations until the node's reply arrives. */
   #wait<T, R>(node: Node, answer: T | Promise<T>, use: (value: T) => R): R {
     if (!(answer instanceof Promise)) return use(answer);
     const done: R[] = [];
@@ -282,7 +282,7 @@ export class World {
     this.#reopen();
   }
 
-  /** Simulates the end of the process only. Unsynced data remains visible, but a later power failure can still lose it. */
+  /** Simulates a crash of only the node's process. Unsynced data remains visible, but a later power failure can still lose it. */
   processDies(why: string): void {
     this.trace.event("kill", why);
     this.#reopen();
@@ -346,7 +346,7 @@ export class World {
     }
     claim(this.isOver || isWritten, "A healed node takes no write");
     if (this.isOver) return;
-    // Restart once more, so that the data is read from the disk and not from memory.
+    // Restart the node once more, so that the final check reads the data from the disk and not from memory.
     this.processDies("to look at everything");
     for (let i = 0; i < LIVENESS_STEPS_MAX && !this.isOver; i++) {
       this.#guard(() => {

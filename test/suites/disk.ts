@@ -6,23 +6,23 @@ import type { MeasuredDisk } from "../../src/io/measured-disk.ts";
 import { type DiskCompletion, FileError, type FileErrorKind } from "../../src/log/disk.ts";
 import type { DiskJob } from "../../src/log/jobs.ts";
 
-/** A disk and its test environment. */
+/** An implementation of the `Disk` interface under test, with helpers to drive it and to inject errors. */
 export interface DiskUnderTest {
   readonly disk: MeasuredDisk;
   /** Completes all operations of a simulated disk; real disks do not need it. */
   readonly step: () => void;
-  /** Creates a file; the next append to it fails with `no_space`. */
+  /** Creates a file for which the next append fails with `no_space`. */
   readonly makeFullFile: (name: string) => void;
-  /** Creates a file; the next read fails with `damaged`. */
+  /** Creates a file for which the next read fails with `damaged`. */
   readonly makeUnreadableFile: (name: string) => void;
-  /** Removes all files after the disk is closed. */
+  /** Removes all files of the test after the disk under test is closed. */
   readonly clean: () => void;
 }
 
 const WAIT_MS_MAX = 20_000;
 const MANY_APPENDS = 2000;
 
-/** Defines the tests of a disk. */
+/** Defines the tests that every implementation of the `Disk` interface must pass. */
 export function diskSuite(
   name: string,
   make: () => Promise<DiskUnderTest>,
@@ -570,7 +570,7 @@ function single<T>(list: readonly T[]): T {
   return list[0] as T;
 }
 
-/** Runs the disk until `count` completions have arrived through `onWake`. */
+/** Runs the disk under test until it has reported `count` completed operations through `onWake`. */
 async function completed(world: DiskUnderTest, count: number): Promise<DiskCompletion[]> {
   const taken: DiskCompletion[] = [];
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -583,7 +583,7 @@ async function completed(world: DiskUnderTest, count: number): Promise<DiskCompl
   return taken;
 }
 
-/** Waits with a time limit, so that a missing completion fails here and not at the end of the test run. */
+/** Awaits a promise with a timeout, so that a disk operation that never completes fails its own test, not the whole test run. */
 async function bounded<T>(promise: Promise<T>): Promise<T> {
   const { promise: late, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(() => reject(new Error("Nothing came in time")), WAIT_MS_MAX);

@@ -27,7 +27,7 @@ import { wholeTopicTests } from "./http/whole-topic.ts";
 /** Starts a server with these environment variables. */
 export type StartServer = (settings: Readonly<Record<string, string>>) => Promise<ContractServer>;
 
-/** Runs all tests against a server. */
+/** Defines all tests of the HTTP API for the server that `start` starts. */
 export function contractSuite(name: string, start: StartServer): void {
   describe(name, () => {
     let server: ContractServer | undefined;

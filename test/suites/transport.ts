@@ -4,9 +4,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import type { Delivery, PeerAddress, PeerHello, Transport } from "../../src/replica/ports.ts";
 
-/** Transports and their test environment. */
+/** The test environment for one implementation of the node-to-node `Transport` interface. */
 export interface TransportWorld {
-  /** Starts a node, or starts it again with the same address after it was closed. */
+  /** Starts the transport of node `id`, or restarts it with the same address after it was closed. */
   readonly start: (id: string) => Transport;
   readonly address: (id: string) => PeerAddress;
   /** Runs the transports until the condition is true. Throws after a time limit. */
@@ -19,7 +19,7 @@ export interface TransportWorld {
 
 const MANY = 2000;
 
-/** The handshake message of a node in these tests. */
+/** The handshake message that a test node sends first on a peer connection. */
 export const helloOf = (nodeId: string, clusterId = ""): PeerHello => ({
   nodeId,
   clusterId,
@@ -69,7 +69,7 @@ export class Listener {
   }
 }
 
-/** Defines the tests of a transport. */
+/** Defines the tests that every implementation of the node-to-node `Transport` interface must pass. */
 export function transportSuite(name: string, make: () => Promise<TransportWorld>): void {
   describe(`transport: ${name}`, () => {
     let world: TransportWorld;
@@ -160,7 +160,7 @@ export function transportSuite(name: string, make: () => Promise<TransportWorld>
 
         let isPending = false;
         await world.until(() => {
-          // Send a few messages per turn, and repeat refused ones.
+          // Send a few messages per event loop pass, and retry those that the transport refuses.
           for (let i = 0; i < 50 && sent.length < MANY && !isPending; i++) {
             const text = `${sent.length} ${"x".repeat((sent.length * 7919) % 900)}`;
             isPending = !send(one, "other", priority, text);
@@ -348,7 +348,7 @@ function bytesOf(part: string | Uint8Array): Uint8Array {
   return typeof part === "string" ? new TextEncoder().encode(part) : part;
 }
 
-/** Bytes in which gaps and a wrong order are noticeable. */
+/** Creates test bytes in which missing or reordered parts are noticeable. */
 function noise(length: number): Uint8Array {
   const words = new Uint32Array(Math.ceil(length / 4));
   for (let i = 0; i < words.length; i++) words[i] = Math.imul(i, 0x9e_37_79_b1);

@@ -9,7 +9,7 @@ export function isAvailable(need: string, condition: boolean): boolean {
   return condition;
 }
 
-/** Whether all these programs are installed. */
+/** Whether all the programs named in `tools` are installed. */
 export const hasTools = (...tools: readonly string[]): boolean =>
   tools.map((tool) => isAvailable(tool, Bun.which(tool) !== null)).every(Boolean);
 
@@ -18,5 +18,5 @@ export const hasPythonRequests = (): boolean =>
   hasTools("python3") &&
   isAvailable("requests for Python", Bun.spawnSync(["python3", "-c", "import requests"]).success);
 
-/** Whether to run the tests that take long, too. */
+/** Whether to run the long tests, too (`BIG=1`). */
 export const isLongRun = isAvailable("BIG=1 for long tests", process.env["BIG"] === "1");

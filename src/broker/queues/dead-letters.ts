@@ -15,14 +15,14 @@ import type { ReadRecords } from "./unseen.ts";
 /** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
 
-/** The content of a record, read so that it can be copied to another topic. */
+/** The key, value and headers of a record, read so that the record can be copied to another topic. */
 export interface StoredRecord {
   readonly key: Uint8Array | undefined;
   readonly headers: readonly (readonly [string, string])[];
   readonly value: Uint8Array;
 }
 
-/** Reads one record; undefined when it was deleted. Rejects when it is damaged. */
+/** Reads one record of a partition; undefined when the record was deleted. Rejects when the record is damaged. */
 export function readRecord(
   read: ReadRecords,
   topicId: number,
@@ -54,13 +54,13 @@ function recordOf({ slices }: RecordBatch, offset: number): StoredRecord | undef
   return undefined;
 }
 
-/** Why a queue cannot dead-letter messages, as a machine-readable code. */
+/** Why a work queue cannot dead-letter messages, as a machine-readable code. */
 export type DeadLetterTrouble = "dead_letter_topic_missing" | "disk_full" | "records_damaged";
 
 /** Outcome of dead-lettering a message. `changed`: nothing was done, because the message's state changed meanwhile. */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
-/** Copies messages that have failed to the dead-letter topic of their queue. */
+/** Copies failed messages to the dead-letter topic of their work queue. */
 export class DeadLetters {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
@@ -80,7 +80,7 @@ export class DeadLetters {
     return this.#troubles.get(queue.id);
   }
 
-  /** Dead-letters a message, unless it changes while its record is read. Resolves when that is in the open log entry. */
+  /** Dead-letters a message, unless its state changes while its record is read. Resolves when the copy is in the log entry being built. */
   giveUp(queue: Queue, message: HeldMessage, reason: string): Promise<GivenUp> {
     const { partition, offset } = message;
     const name = `${queue.id} ${partition} ${offset}`;
@@ -144,7 +144,7 @@ export class DeadLetters {
   }
 }
 
-/** Headers that a dead letter has in addition to those of its record. */
+/** Headers that a dead letter gets in addition to those of the original record. They say where it came from. */
 export const ORIGIN_HEADERS: readonly string[] = [
   "origin_topic",
   "origin_partition",
@@ -155,8 +155,9 @@ export const ORIGIN_HEADERS: readonly string[] = [
 ];
 
 /**
- * Puts one record into the open entry. @param partition Undefined: chosen by the key, else 0. @param moreBytes Space for commands
- * of the same entry.
+ * Adds a copy of a record to the log entry being built.
+ * @param partition The target partition. By default it is chosen by the record's key, or 0 without a key.
+ * @param moreBytes Space to reserve for further commands in the same log entry.
  */
 export function copyRecord(
   replica: Replica,

@@ -1,5 +1,6 @@
-// Selects the messages for a worker: first those that were delivered or deferred before and are available again, then new ones.
-// All are leased in one log entry. The same entry defers new messages that may not be delivered yet.
+// Selects the messages of a work queue for a worker: first those that were delivered or deferred before and are available
+// again, then new messages. All are leased in one log entry. The same entry defers new messages that may not be delivered
+// yet.
 
 import type { HeldMessage, LeasedMessage, QueueSettings } from "../../model/queue.ts";
 import {
@@ -15,23 +16,23 @@ import { leaseText } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecords } from "./unseen.ts";
 
-/** The planned state of a message. The times of its lease are set later, from the timestamp of the log entry. */
+/** The planned state of a work queue message. The times of its lease are set later, from the timestamp of the log entry. */
 interface Decided {
   readonly message: HeldMessage;
   readonly isNew: boolean;
   readonly isLeased: boolean;
 }
 
-/** The changes of a queue that are decided for one log entry. */
+/** The changes to a work queue that the leader plans for one log entry. */
 interface Plan {
   readonly decided: Decided[];
-  /** Messages whose records were deleted. */
+  /** Messages of the work queue whose records were deleted from the topic. */
   readonly lost: HeldMessage[];
-  /** The next offset that the queue will read, by partition. */
+  /** The next offset that the work queue will read, by partition. */
   readonly next: Map<number, number>;
-  /** Number of messages for the worker. */
+  /** Number of messages selected so far for leasing to the worker. */
   leased: number;
-  /** Resolves when more records have been read from the disk. */
+  /** Resolves when more records for the work queue have been read from the disk. */
   reading: Promise<void> | undefined;
 }
 
@@ -41,7 +42,7 @@ export function pauseAfter({ attemptsMax, backoffMs }: QueueSettings, attempt: n
   return Math.min(backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0, PAUSE_MS_MAX);
 }
 
-/** Chooses messages for workers, and leases them in the log. */
+/** Selects work queue messages for workers, and writes their leases to the log. */
 export class HandOut {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
@@ -51,7 +52,7 @@ export class HandOut {
   /** Round-robin counter: each lease request starts at another partition, so that no partition starves. */
   #turn = 0;
 
-  /** @param giveUp Called with a message that has used up its attempts. */
+  /** @param giveUp Dead-letters a work queue message that has used up its delivery attempts. */
   constructor(
     replica: Replica,
     changes: QueueChanges,
@@ -67,8 +68,9 @@ export class HandOut {
   }
 
   /**
-   * Leases up to `limit` messages in the open log entry. `isChanged`: the queue has changed, even if nothing was leased.
-   * `reading` is set when records must be read from the disk, and resolves when more messages may be available.
+   * Leases up to `limit` work queue messages in the log entry being built. In the result, `isChanged` means that the queue
+   * has changed, even if nothing was leased. `reading` is set when records must be read from the disk, and resolves when
+   * more messages may be available.
    */
   lease(
     queue: Queue,

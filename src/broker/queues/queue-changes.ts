@@ -1,5 +1,5 @@
-// Changes of queues in the leader's log, and the commands for them. A message that an entry in flight changes must not be
-// changed again before that entry is applied. The next offsets of queues include the entries in flight.
+// Logs changes to work queues on the leader, and tracks them until they are applied. A message that an unapplied log entry
+// changes must not be changed again before that entry is applied. The read positions of queues include unapplied entries.
 
 import { putCommand } from "../../model/command-codec.ts";
 import type { HeldMessage } from "../../model/queue.ts";
@@ -8,7 +8,7 @@ import type { Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import { Pending } from "../pending.ts";
 
-/** How far a queue has read a partition. */
+/** How far a work queue has read a partition, and how many of its messages were dead-lettered. */
 interface Position {
   readonly nextOffset: number;
   readonly deadCount: number;
@@ -17,11 +17,11 @@ interface Position {
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
   readonly #replica: Replica;
-  /** Queue messages with an unapplied change. New messages are not listed: nobody can change them before they are applied. */
+  /** Work queue messages with an unapplied change. New messages are not listed: no request can change them before they are applied. */
   readonly #messages = new Pending<true>();
   /** Counts the messages that unapplied log entries add to work queues. */
   readonly #added = new Pending<true>();
-  /** Keys of new messages in flight, for queues that are ordered by key. */
+  /** Record keys of the messages that unapplied log entries add to work queues that are ordered by key. */
   readonly #keys = new Pending<true>();
   readonly #positions = new Pending<Position>();
 
@@ -29,7 +29,7 @@ export class QueueChanges {
     this.#replica = replica;
   }
 
-  /** Forgets changes that are applied by now. Call it once per event-loop turn, before the other methods. */
+  /** Forgets the work queue changes that are applied by now. Call it once per event-loop pass, before the other methods. */
   trim(): void {
     this.#messages.trim(this.#replica.appliedIndex);
     this.#added.trim(this.#replica.appliedIndex);
@@ -38,20 +38,21 @@ export class QueueChanges {
   }
 
   /**
-   * Number of new messages that a queue can hold. It may hold at most as many as are still free, so that other queues can always
-   * hold some. Settlements in flight do not count yet. @param messagesMax Limit of all queues together.
+   * Number of additional unsettled messages that a work queue can hold. A queue may hold at most as many as remain free
+   * under the limit, so that other queues can always hold some. Settlements in flight do not count yet.
+   * @param messagesMax Limit of unsettled messages in all queues together.
    */
   roomFor({ messages }: Queue, messagesMax: number): number {
     const held = this.#replica.state.queues.heldCount + this.#added.weight;
     return Math.max(0, Math.ceil((messagesMax - held - messages.size) / 2));
   }
 
-  /** Whether an entry in flight changes a message. */
+  /** Whether an unapplied log entry changes this message of a work queue. */
   isBusy(queue: Queue, { partition, offset }: Pick<HeldMessage, "partition" | "offset">): boolean {
     return this.#messages.get(nameOf(queue, partition, offset)) !== undefined;
   }
 
-  /** Whether an earlier message with this key is unsettled. */
+  /** Whether the work queue has an earlier, unsettled message with the same record key. */
   isKeyHeld(queue: Queue, partition: number, keyHash: number): boolean {
     if (keyHash === 0) return false;
     return (
@@ -69,7 +70,7 @@ export class QueueChanges {
     );
   }
 
-  /** Puts the new state of a message into the open entry, which must have space for it. */
+  /** Adds the new state of a work queue message to the log entry being built, which must have space for it. */
   hold(queue: Queue, message: HeldMessage, isNew: boolean): void {
     const { batcher, openIndex } = this.#replica.writes;
     const { partition, offset, keyHash } = message;
@@ -83,7 +84,7 @@ export class QueueChanges {
     this.#added.set("", true, this.#replica.writes.openIndex, count);
   }
 
-  /** Settles a message in the open entry. @param how One of `SETTLED`. */
+  /** Settles a work queue message in the log entry being built. @param how One of `SETTLED`. */
   settle(
     queue: Queue,
     message: Pick<HeldMessage, "partition" | "offset" | "tag">,
@@ -98,7 +99,7 @@ export class QueueChanges {
     this.advance(queue, partition, { nextOffset, deadCount: deadCount + 1 });
   }
 
-  /** Advances a queue's read position in a partition, in the open log entry. */
+  /** Advances a work queue's read position in a partition, in the log entry being built. */
   advance(queue: Queue, partition: number, position: Position): void {
     const { batcher, openIndex } = this.#replica.writes;
     const command = { kind: "queueAdvanced", queueId: queue.id, partition, ...position } as const;
@@ -106,7 +107,7 @@ export class QueueChanges {
     this.#positions.set(`${queue.id} ${partition}`, position, openIndex);
   }
 
-  /** This node is no longer the leader: drops the changes in flight. */
+  /** This node is no longer the leader: drops its unapplied changes to work queues. */
   drop(): void {
     this.#messages.clear();
     this.#added.clear();

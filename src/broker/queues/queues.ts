@@ -28,24 +28,24 @@ import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { type ReadRecords, UnseenRecords } from "./unseen.ts";
 
-/** A worker's request for messages. */
+/** A worker's request to lease messages from a work queue. */
 export interface LeaseRequest {
   readonly topic: string;
   readonly group: string;
   readonly limit: number;
   /** Duration of the lease in milliseconds. If undefined, the queue's default applies. */
   readonly leaseMs: number | undefined;
-  /** Whether the worker waits for a message when there is none. */
+  /** Whether the lease request waits for a message (long poll) when the work queue has none. */
   readonly isWaiting: boolean;
 }
 
-/** A request to make a group a work queue, or to change its settings. */
+/** A request to make a consumer group a work queue, or to change the queue's settings. */
 export interface QueueRequest {
   readonly topic: string;
   readonly group: string;
-  /** Omitted settings keep their current values, or get the defaults in a new queue. */
+  /** Settings of the work queue. Omitted settings keep their current values, or get the defaults in a new queue. */
   readonly settings: Partial<QueueSettings>;
-  /** Whether a new queue starts at the topic's oldest record, or delivers only future records. */
+  /** Whether a new work queue starts at the topic's oldest record, or delivers only future records. */
   readonly from: "earliest" | "latest";
 }
 
@@ -57,13 +57,13 @@ const USUAL: QueueSettings = {
   deadLetter: "",
 };
 
-/** The messages that a worker gets, or the reason why it gets none. */
+/** The result of a lease request: the messages that the worker gets, or the reason why it gets none. */
 export type Leased = Result<
   { readonly topicId: number; readonly messages: readonly LeasedMessage[] },
   Refusal
 >;
 
-/** How many messages of a queue are in which state, as the leader knows them. */
+/** The message counts of a work queue by state, as the leader knows them. */
 export interface QueueStatus {
   /** Number of messages that a worker can lease now. Above `queueCountedMax` this is a lower bound. */
   readonly ready: number;
@@ -72,7 +72,7 @@ export interface QueueStatus {
   readonly delayed: number;
   readonly dead: number;
   readonly waitingWorkers: number;
-  /** Why the queue cannot deliver or dead-letter messages; undefined when it can. */
+  /** Why the work queue cannot deliver or dead-letter messages; undefined when it can. */
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
 }
 
@@ -89,10 +89,10 @@ interface Worker {
   readonly reject: (error: unknown) => void;
 }
 
-/** The workers of one queue that wait for messages, in order. */
+/** The workers that wait for messages of one work queue, in FIFO order. */
 interface Line {
   readonly workers: Set<Worker>;
-  /** Stops waiting for records of the topic. */
+  /** Cancels the work queue's wait for new records in its topic. */
   unwatch: (() => void) | undefined;
 }
 
@@ -102,7 +102,7 @@ export type QueueApi = Pick<
   "set" | "delete" | "show" | "backlogs" | "statuses" | "unsettled" | "lease" | "settle" | "resend"
 >;
 
-/** Dependencies of `Queues`. */
+/** The broker components that the work queues depend on. */
 interface QueueParts {
   readonly replica: Replica;
   readonly controls: Pick<Controls, "submit">;
@@ -110,7 +110,7 @@ interface QueueParts {
   readonly read: ReadRecords;
 }
 
-/** Hands out messages and settles them. */
+/** Manages work queues on the leader: leases their messages to workers, and settles the messages. */
 export class Queues {
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
@@ -137,7 +137,7 @@ export class Queues {
     this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
   }
 
-  /** Creates a queue, or changes its settings. The outcome says whether it is new. */
+  /** Creates a work queue, or changes its settings. The result says whether the queue is new. */
   set({
     topic: topicName,
     group,
@@ -173,7 +173,7 @@ export class Queues {
     });
   }
 
-  /** Why a topic cannot have a queue with these settings; undefined when it can. */
+  /** Returns a refusal if a topic cannot have a work queue with the given settings; otherwise undefined. */
   #refusalOf(
     topic: Topic,
     group: string,
@@ -205,7 +205,7 @@ export class Queues {
     return refuse("limit_exceeded", message, { limit: "queues", max: queuesMax });
   }
 
-  /** Deletes a queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
+  /** Deletes a work queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
   delete(topicName: string, group: string): Promise<Result<undefined, Refusal>> {
     return this.#controls.submit(() => {
       const found = this.#find(topicName, group);
@@ -226,10 +226,7 @@ export class Queues {
     return queue === undefined ? fail(noSuchQueue(topicName, group)) : succeed({ queue, topic });
   }
 
-  /**
-   * Finds a queue. Before it says that there is none, it makes sure that this node is still the leader and has applied everything
-   * that was committed.
-   */
+  /** Finds a work queue. Before reporting that there is none, confirms that this node is still the leader and has applied every committed log entry. */
   #settledFind(
     topic: string,
     group: string,
@@ -240,9 +237,7 @@ export class Queues {
     return settled(this.#replica, () => Promise.resolve(this.#find(topic, group)));
   }
 
-  /**
-   * Leases messages to a worker. `leave` ends the wait: the worker then gets no message, unless it was given one a moment before.
-   */
+  /** Leases work queue messages to a worker. `leave` cancels the wait: the worker then gets no message, unless one was just leased to it. */
   lease(request: LeaseRequest): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     let worker: Worker | undefined;
     let hasLeft = false;
@@ -320,7 +315,7 @@ export class Queues {
     this.#close(queueId, line);
   }
 
-  /** There are no messages: the workers that do not wait get none, and the others wait for new records. */
+  /** Handles a work queue without available messages: long-polling workers wait for new records, and the others get an empty reply. */
   #wait(queue: Queue, line: Line): void {
     for (const worker of line.workers) {
       if (worker.request.isWaiting) continue;
@@ -330,7 +325,7 @@ export class Queues {
     if (line.workers.size > 0) this.#watch(queue, line);
   }
 
-  /** Serves the waiting workers when the topic gets new records. */
+  /** Watches a work queue's topic, and leases messages to the waiting workers when new records arrive. */
   #watch(queue: Queue, line: Line): void {
     if (line.unwatch !== undefined) return;
     line.unwatch = this.#replica.readers.add(topicRecordsKey(queue.topicId), 0, () => {
@@ -367,7 +362,7 @@ export class Queues {
     return this.#redrive.run(request);
   }
 
-  /** Finds the leased message that a transaction acknowledges. Errors: `lease_expired`, `not_found`, `invalid_parameter`. */
+  /** Finds the leased work queue message that a transaction acknowledges. Errors: `lease_expired`, `not_found`, `invalid_parameter`. */
   held(ack: TransactionAck): Result<HeldInQueue, Refusal> {
     const found = this.#find(ack.topic, ack.group);
     if (!found.ok) return found;
@@ -386,14 +381,14 @@ export class Queues {
       : succeed({ queue, message });
   }
 
-  /** Settles a message in the open entry, which must have space for it. */
+  /** Settles a work queue message in the log entry being built, which must have space for the settlement. */
   settleHeld({ queue, message }: HeldInQueue): void {
     this.#changes.settle(queue, message, SETTLED.done);
     const serve = (): void => this.#serve(queue.id);
     this.#replica.callbacks.add(this.#replica.writes.openIndex, serve, serve);
   }
 
-  /** The settings and message counts of a queue. Fails with `not_found` or `topic_not_found`. */
+  /** The settings and message counts of a work queue. Fails with `not_found` or `topic_not_found`. */
   show(
     topic: string,
     group: string,
@@ -404,13 +399,13 @@ export class Queues {
     return succeed({ settings: queue.settings, status: this.statusOf(queue) });
   }
 
-  /** The queues of a topic, each with the number of messages that are not settled. */
+  /** The work queues of a topic, each with its number of unread and unsettled messages. */
   *backlogs(topicId: number): Iterable<{ readonly group: string; readonly lag: number }> {
     for (const queue of this.#replica.state.queues.all(topicId))
       yield { group: queue.group, lag: this.#unseenOf(queue) + queue.messages.size };
   }
 
-  /** The message counts of all queues. Yields nothing unless this node is the leader. */
+  /** The message counts of all work queues. Yields nothing unless this node is the leader. */
   *statuses(): Iterable<QueueStatus & { readonly topic: string; readonly group: string }> {
     const { state, isLeading } = this.#replica;
     if (!isLeading) return;
@@ -420,7 +415,7 @@ export class Queues {
     }
   }
 
-  /** Counts the messages of a queue by state. */
+  /** Counts the messages of a work queue by state. */
   statusOf(queue: Queue): QueueStatus {
     const { queueMessagesMax, queueCountedMax } = this.#tuning;
     const { messages } = queue;
@@ -449,7 +444,7 @@ export class Queues {
     return unseen;
   }
 
-  /** Lists up to `max` leased or waiting messages of a queue, each with its last lease. */
+  /** Lists up to `max` leased or waiting messages of a work queue, each with its last lease. */
   unsettled(request: {
     readonly topic: string;
     readonly group: string;
@@ -466,13 +461,13 @@ export class Queues {
     return succeed(messages.map((message) => ({ message, lease: leaseText(message) })));
   }
 
-  /** Looks for messages that have become due, and frees the memory of deleted queues. */
+  /** Leases messages that have become due to waiting workers, and frees the memory of deleted work queues. */
   tick(): void {
     for (const queueId of [...this.#lines.keys()]) this.#serve(queueId);
     this.#replica.state.queues.sweep(this.#tuning.queueLooksMax);
   }
 
-  /** This node is no longer the leader: the workers must ask another one. */
+  /** This node is no longer the leader: the workers that wait for messages must ask the new leader. */
   drop(): void {
     this.#changes.drop();
     this.#unseen.clear();
@@ -491,7 +486,7 @@ const noSuchQueue = (topic: string, group: string): Refusal =>
     `Group ${group} of topic ${topic} is not a work queue: create one with PUT /broker/groups/${topic}/${group}`,
   );
 
-/** A broken invariant must stop the node. */
+/** Rethrows the error of a broken invariant, which must stop the node. */
 function rethrow(error: unknown): void {
   queueMicrotask(() => {
     throw error;

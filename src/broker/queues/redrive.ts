@@ -1,5 +1,6 @@
-// Sends dead letters back to the topics that they came from. The committed offset of one group of the dead-letter topic says which
-// were sent: each record is written in the same log entry as the commit of its dead letter.
+// Redrive: sends dead letters back to the topics that they came from. The committed offset of one consumer group of the
+// dead-letter topic tracks the progress. Each record is written in the same log entry as the offset commit for its dead
+// letter.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -12,15 +13,15 @@ import { settled } from "../settled.ts";
 import { copyRecord, ORIGIN_HEADERS, readRecord, type StoredRecord } from "./dead-letters.ts";
 import type { ReadRecords } from "./unseen.ts";
 
-/** The group whose committed offset says which dead letters were sent back. */
+/** The consumer group whose committed offset tracks which dead letters were sent back to their original topics. */
 const GROUP = encodeText("redrive");
 
-/** A request to send dead letters back. */
+/** A request to send dead letters back to their original topics (a redrive). */
 export interface RedriveRequest {
-  /** The dead-letter topic. */
+  /** Name of the dead-letter topic whose records are sent back to their original topics. */
   readonly topic: string;
   readonly max: number;
-  /** Whether the client may write to a topic. */
+  /** Whether the client that requests the redrive may write to a topic. */
   readonly mayWrite: (topic: string) => boolean;
 }
 
@@ -31,7 +32,7 @@ export interface Redriven {
   readonly skipped: number;
 }
 
-/** Sends dead letters back, for one request at a time. */
+/** Sends dead letters back to their original topics, for one redrive request at a time. */
 export class Redrive {
   readonly #replica: Replica;
   readonly #groupCommits: GroupCommits;
@@ -44,7 +45,7 @@ export class Redrive {
     this.#read = read;
   }
 
-  /** Runs a redrive. Fails with `topic_not_found` if a topic no longer exists; the earlier dead letters stay sent. */
+  /** Sends dead letters back to their original topics. Fails with `topic_not_found` if a topic is gone; earlier dead letters stay sent. */
   run(request: RedriveRequest): Promise<Result<Redriven, Refusal>> {
     const from = this.#replica.state.byName(request.topic);
     const refusal =
@@ -94,7 +95,7 @@ export class Redrive {
 
   /** Copies a dead letter to its original topic, and reserves space in the same log entry for committing its offset. */
   #copy({ key, value, headers }: StoredRecord, topic: Topic, origin: number): void {
-    // The original topic may have been deleted and recreated with fewer partitions.
+    // The dead letter's original topic may have been deleted and recreated with fewer partitions.
     const partition = origin < topic.partitions ? origin : undefined;
     const kept = headers.filter(([name]) => !ORIGIN_HEADERS.includes(name));
     const record = { key, value, headers: kept.length === 0 ? undefined : encodeHeaders(kept) };
@@ -110,7 +111,7 @@ export class Redrive {
 
 const BUSY = refuse("change_in_progress", "Dead letters are already being sent back");
 
-/** Where a dead letter came from; undefined when the record is not a dead letter. */
+/** The original topic and partition of a dead letter; undefined when the record is not a dead letter. */
 function originOf({
   headers,
 }: StoredRecord): { readonly topic: string; readonly partition: number } | undefined {

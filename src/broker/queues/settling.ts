@@ -28,7 +28,7 @@ interface Read {
   readonly id: LeaseId;
 }
 
-/** Applies the results that workers report. */
+/** Settles work queue messages with the results that workers report: ack, retry, release, reject or extend. */
 export class Settling {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
@@ -40,7 +40,7 @@ export class Settling {
     this.#deadLetters = deadLetters;
   }
 
-  /** Settles messages of a queue. The outcomes are in the order of the request. */
+  /** Settles messages of a work queue. Returns one outcome per message, in the order of the request. */
   settle(
     queue: Queue,
     settlements: readonly Settlement[],
@@ -54,10 +54,10 @@ export class Settling {
     const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
     this.#changes.trim();
-    // Another request is changing one of the messages. It may be the same request, sent again.
+    // Another request is changing one of the messages to settle. That request may be an earlier attempt of the same settlement.
     if (read.some(({ id }) => this.#changes.isBusy(queue, id)))
       return settled(this.#replica, () => this.settle(queue, settlements));
-    /** A request may name a lease twice. */
+    /** A settle request may name the same lease twice, so remember the outcome for each lease. */
     const decided = new Map<string, SettlementOutcome | "later">();
     const outcomes = read.map((one) => {
       const name = `${one.settlement.kind} ${one.settlement.lease}`;
@@ -74,16 +74,16 @@ export class Settling {
     });
   }
 
-  /** The message of a lease; undefined when the lease is no longer valid. */
+  /** Returns the work queue message that a lease is for; undefined when the lease is no longer valid. */
   held(queue: Queue, id: LeaseId): HeldMessage | undefined {
     const message = queue.messages.find(id.partition, id.offset);
     const isIts = message?.tag === id.tag && message.attempts === id.attempts;
-    // Compare with the current time: if the open log entry is full, the change goes into a later entry.
+    // Compare the lease's expiry with the current time: if the log entry being built is full, the settlement goes into a later entry.
     const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
     return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
   }
 
-  /** Puts the change of one message into the open entry. `later`: the message must be dead-lettered. */
+  /** Adds the settlement of one work queue message to the log entry being built. Returns `later` if the message must be dead-lettered. */
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
     const message = this.held(queue, id);
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
@@ -130,7 +130,7 @@ export class Settling {
     return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";
   }
 
-  /** Dead-letters the messages for which `#decide` returned `later`. */
+  /** Dead-letters the work queue messages for which `#decide` returned `later`. */
   #giveUp(
     queue: Queue,
     read: readonly Read[],
@@ -152,7 +152,7 @@ export class Settling {
     );
   }
 
-  /** Answers when everything that this leader has accepted is committed and applied. */
+  /** Resolves with `answer` once every write that this leader has accepted is committed and applied. */
   #committed<T>(answer: T): Promise<Result<T, Refusal>> {
     const { callbacks, writes } = this.#replica;
     return new Promise((resolve) => {

@@ -9,11 +9,11 @@ import type { Queue } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
-/** The properties of a record that decide when a queue may hand it out. */
+/** The properties of a record that decide when a work queue may deliver it. */
 export interface UnseenRecord {
-  /** Hash of the record's key; 0 if the record has no key, or the queue is not ordered by key. */
+  /** Hash of the record's key; 0 if the record has no key, or the work queue is not ordered by key. */
   readonly keyHash: number;
-  /** The earliest time at which the record may be delivered; 0: no delay. */
+  /** The earliest time at which a work queue may deliver the record; 0: no delay. */
   readonly notBeforeMs: number;
 }
 
@@ -26,13 +26,13 @@ export type ReadRecords = (request: {
   readonly maxBytes: number;
 }) => RecordBatch | Promise<RecordBatch>;
 
-/** Records of one partition that were read ahead. */
+/** Consecutive records of one partition that the leader has read ahead for a work queue. */
 interface Stretch {
   readonly from: number;
   readonly records: readonly UnseenRecord[];
 }
 
-/** Records that were read ahead, by queue and partition. */
+/** The leader's cache of records that were read ahead for work queues, by queue and partition. */
 export class UnseenRecords {
   readonly #read: ReadRecords;
   readonly #tuning: BrokerTuning;
@@ -44,8 +44,8 @@ export class UnseenRecords {
   }
 
   /**
-   * A readable record. A promise when it must be read from the disk first: ask again when it resolves. It rejects when the record
-   * is damaged.
+   * Returns the delivery properties of a work queue's record, whose offset must be readable. Returns a promise when the
+   * record must be read from the disk first: ask again when it resolves. The promise rejects when the record is damaged.
    */
   at(queue: Queue, partition: number, offset: number): UnseenRecord | Promise<void> {
     const name = `${queue.id} ${partition}`;
@@ -99,7 +99,7 @@ const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
 
 const PLAIN: UnseenRecord = { keyHash: 0, notBeforeMs: 0 };
 
-/** @param appendedMs When the record was appended. */
+/** @param appendedMs The time at which the record was appended to its partition. */
 function describe(cursor: RecordCursor, { settings }: Queue, appendedMs: number): UnseenRecord {
   const { bytes, keyStart, keyEnd, headersStart, headersEnd } = cursor;
   const isKeyed = settings.isOrderedByKey && keyStart >= 0;

@@ -1,5 +1,5 @@
-// A page of memory of a rocket partition: complete records back to back, in the form that readers decode. A sparse index (the
-// marks) finds an offset without decoding all records before it.
+// A memory page of a rocket (in-memory) topic's partition: complete records back to back, in the form that readers decode.
+// A sparse index (`#marks`) finds an offset without decoding all records before it.
 
 import {
   putRecord,
@@ -14,32 +14,32 @@ const MARK_BYTES = 2048;
 
 const cursor = new RecordCursor();
 
-/** A page of memory that one partition uses. */
+/** A memory page that holds records of one partition of a rocket (in-memory) topic. */
 export class RocketPage {
   readonly bytes: Uint8Array;
-  /** The sparse index of the page: pairs of `[number of earlier records, byte position]`. */
+  /** The sparse index of the records in a memory page: pairs of `[number of earlier records, byte position]`. */
   readonly #marks: Uint32Array;
   #markCount = 0;
   #nextMark = 0;
-  /** Offset of the first record that was appended to this page, dropped ones included. */
+  /** Offset of the first record that was appended to this memory page, even if that record was dropped since. */
   #baseOffset = 0;
-  /** Number of records that were appended to this page, dropped ones included. */
+  /** Number of records that were appended to this memory page, including records that were dropped since. */
   #count = 0;
   #timestampMs = 0;
-  /** Position and offset of the first record that was not dropped. */
+  /** Byte position and offset of the memory page's first record that was not dropped. */
   start = 0;
   firstOffset = 0;
   end = 0;
-  /** Append time of the newest record. */
+  /** Append time of the newest record in this memory page. */
   lastTimestampMs = 0;
   /** The next newer memory page of the same partition. */
   newer: RocketPage | undefined;
-  /** Neighbours in the list of all pages, the oldest first. */
+  /** Neighbours in the eviction list, which links the memory pages of all partitions, oldest first. */
   before: RocketPage | undefined;
   after: RocketPage | undefined;
-  /** Whether a record was appended to this page since the last search for a page to evict. */
+  /** Whether a record was appended to this memory page since the last search for a page to evict. */
   isFresh = false;
-  /** Key of the partition that owns this page. */
+  /** The partition that owns this memory page, as `partitionKey` of its topic id and partition number. */
   owner = 0;
 
   constructor(bytes: number) {
@@ -47,17 +47,17 @@ export class RocketPage {
     this.#marks = new Uint32Array(2 * (Math.ceil(bytes / MARK_BYTES) + 1));
   }
 
-  /** Offset after the last record. */
+  /** Offset after the last record in this memory page. */
   get nextOffset(): number {
     return this.#baseOffset + this.#count;
   }
 
-  /** Bytes of the records that were not dropped. */
+  /** Bytes of the records in this memory page that were not dropped. */
   get storedBytes(): number {
     return this.end - this.start;
   }
 
-  /** Empties the page, for use by a partition. */
+  /** Empties the memory page, and assigns it to a partition. */
   begin(owner: number, baseOffset: number, timestampMs: number): void {
     this.owner = owner;
     this.#baseOffset = baseOffset;
@@ -72,13 +72,13 @@ export class RocketPage {
     this.newer = undefined;
   }
 
-  /** Bytes that a record takes in this page. `size` is its size without a timestamp. */
+  /** Bytes that a record takes in this memory page. `size` is the record's size without a timestamp. */
   sizeOf(size: number, timestampMs: number): number {
     const delta = timestampMs - this.#timestampMs;
     return delta === 0 ? size : size + varintSize(delta);
   }
 
-  /** Appends one record. The page must have space for it: see `sizeOf`. */
+  /** Appends one record to the memory page, which must have space for it: see `sizeOf`. */
   put(
     timestampMs: number,
     key: Uint8Array | undefined,
@@ -107,7 +107,7 @@ export class RocketPage {
     this.isFresh = true;
   }
 
-  /** The records from `offset` on, and possibly some before it. */
+  /** The memory page's records from `offset` on. The slice may also include some earlier records. */
   slice(offset: number): {
     readonly bytes: Uint8Array;
     readonly start: number;
@@ -137,7 +137,7 @@ export class RocketPage {
     };
   }
 
-  /** The offset of the first record that was appended at or after a time. */
+  /** The offset of the memory page's first record that was appended at or after a time. */
   offsetSince(timeMs: number): number {
     let offset = this.firstOffset;
     cursor.reset(this.bytes, this.start, this.end);
@@ -145,7 +145,7 @@ export class RocketPage {
     return offset;
   }
 
-  /** Drops records from the front while `isOver` returns true for the first record's offset and time and for the bytes left. */
+  /** Drops the memory page's oldest record for as long as `isOver` returns true for its offset, its time and the bytes left. */
   dropWhile(isOver: (offset: number, timestampMs: number, storedBytes: number) => boolean): void {
     cursor.reset(this.bytes, this.start, this.end);
     while (cursor.next()) {

@@ -1,4 +1,4 @@
-// Holds the records of rocket topics in pages of memory, taken from one budget. When a partition exceeds its limit, its oldest
+// Holds the records of rocket (in-memory) topics in memory pages, taken from one memory budget. When a partition exceeds its limit, its oldest
 // records are evicted. When the budget is used up, the oldest page of all partitions is evicted. There is no object per record.
 
 import { assert } from "../../lib/assert.ts";
@@ -8,9 +8,9 @@ import { RocketPage } from "./page.ts";
 
 /** Memory limits of rocket (in-memory) topics. */
 export interface RocketLimits {
-  /** Maximum bytes of all pages, used and spare ones. */
+  /** Maximum bytes of all memory pages of rocket (in-memory) topics, including spare pages. */
   readonly bytesMax: number;
-  /** Maximum bytes of the records of one partition. */
+  /** Maximum bytes of records in one partition of a rocket (in-memory) topic. */
   readonly partitionBytesMax: number;
 }
 
@@ -38,30 +38,30 @@ export class RocketPartition {
   }
 }
 
-/** The parts of a produce request that are kept in memory. */
+/** The parts of a produce request that a rocket (in-memory) topic stores. */
 export interface RocketRecords {
   readonly key: Uint8Array | undefined;
   readonly headers: Uint8Array | undefined;
   readonly body: Uint8Array;
-  /** Start and end of each record in the body, as in `ProduceRequest`. */
+  /** Start and end position of each record in the request body, as in `ProduceRequest`. */
   readonly ranges: Int32Array | undefined;
   readonly count: number;
 }
 
-/** All partitions whose records this node holds in memory. */
+/** The memory store for the records of all rocket (in-memory) topics on this node. */
 export class RocketRing {
   readonly #limits: RocketLimits;
-  /** Each new page of a partition is twice as large as the one before, between these limits: few records take little memory. */
+  /** Limits of the page size. Each new memory page of a partition is twice as large as the last, so few records take little memory. */
   readonly #pageBytesMin: number;
   readonly #pageBytesMax: number;
   readonly #partitions = new Map<number, RocketPartition>();
-  /** Pages that are not in use, by size. */
+  /** Unused memory pages that are kept for reuse, by size. */
   readonly #spare = new Map<number, RocketPage[]>();
   #oldest: RocketPage | undefined;
   #newest: RocketPage | undefined;
-  /** Bytes of pages, spare ones included. */
+  /** Bytes of all allocated memory pages, including spare pages. */
   bytes = 0;
-  /** Number of records that were evicted for lack of space, since the start. */
+  /** Number of records that were evicted from rocket (in-memory) topics for lack of space, since the node started. */
   evicted = 0;
 
   constructor(limits: RocketLimits, tuning: BrokerTuning = BROKER_TUNING) {
@@ -74,17 +74,17 @@ export class RocketRing {
     this.#pageBytesMax = tuning.rocketPageBytesMax;
   }
 
-  /** Bytes of records that one produce request may have: half of what a partition may hold. */
+  /** Maximum bytes of records in one produce request to a rocket (in-memory) topic: half of what a partition may hold. */
   get requestBytesMax(): number {
     return this.#limits.partitionBytesMax / 2;
   }
 
-  /** Returns a partition, or undefined if it never had a record. */
+  /** Returns an in-memory partition, or undefined if it never had a record. */
   find(key: number): RocketPartition | undefined {
     return this.#partitions.get(key);
   }
 
-  /** Returns a partition. A new one begins at `nextOffset`. */
+  /** Returns an in-memory partition, and creates it if needed. A new partition begins at `nextOffset`. */
   partition(key: number, nextOffset: number): RocketPartition {
     const known = this.#partitions.get(key);
     if (known !== undefined) return known;
@@ -98,7 +98,7 @@ export class RocketRing {
     return this.#partitions.values();
   }
 
-  /** Appends records to a partition. Returns the offset of the first. */
+  /** Appends records to an in-memory partition. Returns the offset of the first record. */
   append(partition: RocketPartition, records: RocketRecords, timestampMs: number): number {
     const { key, headers, body, ranges, count } = records;
     const firstOffset = partition.nextOffset;
@@ -138,7 +138,7 @@ export class RocketRing {
     partition.nextOffset += 1;
   }
 
-  /** Adds a page with space for a record of `bytes`. */
+  /** Adds a memory page to a partition, with space for a record of `bytes`. */
   #another(partition: RocketPartition, bytes: number, timestampMs: number): RocketPage {
     const last = partition.newest?.bytes.length ?? 0;
     const usual = Math.min(Math.max(2 * last, this.#pageBytesMin), this.#pageBytesMax);
@@ -154,7 +154,7 @@ export class RocketRing {
     return page;
   }
 
-  /** Returns a page of exactly this many bytes, within the budget. */
+  /** Returns a memory page of exactly `bytes`. Frees or evicts other pages to stay within the memory budget. */
   #take(bytes: number): RocketPage {
     for (;;) {
       const spare = this.#spare.get(bytes)?.pop();
@@ -167,7 +167,7 @@ export class RocketRing {
     }
   }
 
-  /** Frees a spare page of any size. False: there is none. */
+  /** Frees one spare memory page of any size. Returns false if there is none. */
   #dropSpare(): boolean {
     for (const pages of this.#spare.values()) {
       const page = pages.pop();
@@ -178,7 +178,7 @@ export class RocketRing {
     return false;
   }
 
-  /** Evicts the oldest page. A page that its partition still writes to counts as new as its newest record. */
+  /** Evicts the oldest memory page. A page that its partition has written to since the last check gets a second chance. */
   #evict(): void {
     let page = this.#oldest;
     assert(page !== undefined, "There must be a page to drop");
@@ -231,8 +231,8 @@ export class RocketRing {
   }
 
   /**
-   * Records from `offset` on, which must be within the partition's range: as many as requested, or a few more. Valid until the
-   * next append.
+   * Reads records of an in-memory partition from `offset` on, which must be within its readable range. Returns as many
+   * records as requested, or a few more. The result is valid until the next append.
    */
   read(
     partition: RocketPartition,
@@ -257,7 +257,7 @@ export class RocketRing {
     return slices;
   }
 
-  /** Drops records below `offset`. */
+  /** Drops the records of an in-memory partition below `offset`. */
   dropBefore(
     partition: RocketPartition,
     offset: number,
@@ -274,7 +274,7 @@ export class RocketRing {
     };
   }
 
-  /** Drops records that were appended at `timestampMs` or before. */
+  /** Drops the records of an in-memory partition that were appended at or before `timestampMs`. */
   dropUntil(partition: RocketPartition, timestampMs: number): void {
     this.#drop(
       partition,
@@ -283,7 +283,7 @@ export class RocketRing {
     );
   }
 
-  /** Drops the oldest records, but never the newest one, while the partition has more than `bytes`. */
+  /** Drops the oldest records while an in-memory partition has more than `bytes`. Always keeps the newest record. */
   dropToBytes(partition: RocketPartition, bytes: number): void {
     this.#dropToBytes(partition, bytes);
   }
@@ -307,7 +307,7 @@ export class RocketRing {
     return partition.startOffset - startOffset;
   }
 
-  /** Drops whole pages, then single records of the first page that stays. */
+  /** Drops a partition's oldest records: first whole memory pages, then single records of the oldest remaining page. */
   #drop(
     partition: RocketPartition,
     isWhole: (page: RocketPage) => boolean,
@@ -321,7 +321,7 @@ export class RocketRing {
     partition.storedBytes -= before - oldest.storedBytes;
   }
 
-  /** Removes a partition with all its records. */
+  /** Removes an in-memory partition with all its records. */
   forget(key: number): void {
     const partition = this.#partitions.get(key);
     if (partition === undefined) return;
@@ -329,7 +329,7 @@ export class RocketRing {
     this.#partitions.delete(key);
   }
 
-  /** Removes all partitions and frees the memory. */
+  /** Removes all in-memory partitions and frees their memory. */
   clear(): void {
     this.#partitions.clear();
     this.#spare.clear();

@@ -16,7 +16,7 @@ const RESERVED_BYTES = COMMAND_HEADER_BYTES + 16;
 
 const TOO_MANY = refuse("overloaded", "Too many requests wait for offsets to be reserved");
 
-/** A partition of a rocket topic, while this node is the leader. */
+/** The leader's state for one partition of a rocket (in-memory) topic: its records, reserved offsets and waiting requests. */
 interface Lane {
   readonly topic: Topic;
   readonly partition: number;
@@ -28,7 +28,7 @@ interface Lane {
   readonly waiting: { readonly waiter: number; readonly request: ProduceRequest }[];
 }
 
-/** The rocket topics of one node. */
+/** Serves the writes and reads of rocket (in-memory) topics on one node. */
 export class RocketTopics {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -42,12 +42,12 @@ export class RocketTopics {
     this.#ring = new RocketRing(limits, tuning);
   }
 
-  /** Bytes of memory that records take, and the number of records that were evicted for lack of space. */
+  /** Bytes of memory that rocket (in-memory) topics take, and the number of records that were evicted for lack of space. */
   get counts(): { readonly bytes: number; readonly evicted: number } {
     return { bytes: this.#ring.bytes, evicted: this.#ring.evicted };
   }
 
-  /** Accepts a produce request for an existing partition. This node must be the leader. */
+  /** Accepts a produce request for an existing partition of a rocket (in-memory) topic. This node must be the leader. */
   produce(
     waiter: number,
     topic: Topic,
@@ -74,7 +74,7 @@ export class RocketTopics {
     }
     if (this.#waiting >= this.#tuning.rocketWaitingMax) return TOO_MANY;
     this.#waiting += 1;
-    // The caller reuses the request object, so it is copied. The bytes of its body belong to the broker from now on.
+    // Copy the produce request, because the caller reuses the object. The bytes of its body belong to the broker from now on.
     const ranges = request.ranges?.slice(0, 2 * request.count);
     lane.waiting.push({ waiter, request: { ...request, ranges } });
     this.#reserve(lane);
@@ -85,8 +85,8 @@ export class RocketTopics {
     const key = partitionKey(topic.id, partition);
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
-    // All blocks that earlier leaders reserved are applied here. Offsets below their end may be in use, and are not assigned
-    // again.
+    // This node has applied all offset reservations of earlier leaders. Offsets below the end of those reservations may
+    // have been used, so they are not assigned again.
     const reservedEnd = topic.nextOffset[partition] ?? 0;
     const lane: Lane = {
       topic,
@@ -116,7 +116,10 @@ export class RocketTopics {
     this.#replica.consensus.wantTurn();
   }
 
-  /** The refusal names the next offset. Only a node that is still the leader knows it, so a majority must confirm that first. */
+  /**
+   * The refusal of a wrong expected offset names the partition's next offset. Only the current leader knows that offset,
+   * so a quorum must first confirm that this node still leads.
+   */
   #refuseExpected(waiter: number, expected: number, nextOffset: number): void {
     const { sink } = this.#replica;
     const message = `The next offset is ${nextOffset}, not ${expected}`;
@@ -127,7 +130,7 @@ export class RocketTopics {
     );
   }
 
-  /** Reserves the next block of offsets, or as many as the waiting requests need. Partitions share the log entry. */
+  /** Reserves a partition's next block of offsets in the log, or as many as the waiting requests need. Partitions share the log entry. */
   #reserve(lane: Lane): void {
     if (lane.isReserving) return;
     lane.isReserving = true;
@@ -155,7 +158,7 @@ export class RocketTopics {
   }
 
   #reserved(lane: Lane, reservedEnd: number): void {
-    // The topic may have been deleted, or leadership lost and won again.
+    // While the offsets were being reserved, the topic may have been deleted, or this node may have lost and regained leadership.
     if (this.#lanes.get(lane.records.key) !== lane) return;
     lane.reservedEnd = reservedEnd;
     lane.isReserving = false;
@@ -170,8 +173,8 @@ export class RocketTopics {
   }
 
   /**
-   * Readable range and stored bytes of a partition. Without records here, the range is empty and begins after the reserved
-   * blocks.
+   * Readable offset range and stored bytes of a rocket (in-memory) partition. If this node holds no records of the
+   * partition, the range is empty and begins after the reserved offsets.
    */
   range(
     topic: Topic,
@@ -185,7 +188,7 @@ export class RocketTopics {
     return { startOffset, nextOffset, bytes: storedBytes };
   }
 
-  /** Records of a partition from an offset within its range; valid until the caller's next `await`. */
+  /** Reads a rocket (in-memory) partition from an offset within its range. The records are valid until the caller's next `await`. */
   read(request: {
     readonly topicId: number;
     readonly partition: number;
@@ -199,7 +202,7 @@ export class RocketTopics {
     return this.#ring.read(records, offset, request.maxRecords, request.maxBytes);
   }
 
-  /** The offset of the first record that was appended at or after a time; the end if there is none. */
+  /** The offset of an in-memory partition's first record that was appended at or after a time; the end offset if there is none. */
   offsetSince(topic: Topic, partition: number, timeMs: number): number {
     const records = this.#ring.find(partitionKey(topic.id, partition));
     let page = records?.oldest;
@@ -207,7 +210,7 @@ export class RocketTopics {
     return page?.offsetSince(timeMs) ?? this.range(topic, partition).nextOffset;
   }
 
-  /** Drops records below an offset, at most up to the end. */
+  /** Drops the records of a rocket (in-memory) partition below an offset, at most up to the partition's end offset. */
   deleteBefore(
     topic: Topic,
     partition: number,
@@ -219,7 +222,7 @@ export class RocketTopics {
     return { deletedCount: dropped.records, freedBytes: dropped.bytes };
   }
 
-  /** Number of records of a topic that are readable now. */
+  /** Number of records of a rocket (in-memory) topic that are readable now. */
   recordsOf(topic: Topic): number {
     let records = 0;
     for (let partition = 0; partition < topic.partitions; partition++) {
@@ -229,7 +232,7 @@ export class RocketTopics {
     return records;
   }
 
-  /** Drops records that exceed their retention limits. */
+  /** Drops the records of rocket (in-memory) topics that exceed their retention limits. */
   trim(limitsOf: (topic: Topic, partition: number) => RetentionRule): void {
     const nowMs = this.#replica.time.now();
     for (const { topic, partition, records } of this.#lanes.values()) {
@@ -240,7 +243,7 @@ export class RocketTopics {
     }
   }
 
-  /** Removes a deleted topic with all its records. */
+  /** Frees all in-memory records of a deleted topic. */
   forget(topicId: number): void {
     for (const lane of [...this.#lanes.values()]) {
       if (lane.topic.id !== topicId) continue;
@@ -250,7 +253,7 @@ export class RocketTopics {
     }
   }
 
-  /** This node is no longer the leader: drops all records, and wakes their readers, which must ask another node. */
+  /** This node is no longer the leader: drops all in-memory records, and wakes their readers, which must ask the new leader. */
   drop(): void {
     const { state, readers } = this.#replica;
     const gate = this.#replica.gate.refusal ?? refuse("not_leader");
@@ -266,7 +269,7 @@ export class RocketTopics {
     this.#replica.consensus.wantTurn();
   }
 
-  /** Refuses the waiting requests of a partition. None of them has an offset yet, so they may be sent to another node. */
+  /** Refuses a partition's produce requests that wait for offsets. None of them is stored yet, so clients may retry on another node. */
   #refuse(lane: Lane, refusal: Refusal): void {
     this.#waiting -= lane.waiting.length;
     for (const { waiter } of lane.waiting.splice(0)) this.#replica.sink.refused(waiter, refusal);

@@ -1,19 +1,19 @@
-// Reads Server-Sent Events, and reconnects where the stream has ended.
+// Reads a stream of Server-Sent Events. After a disconnect, reconnects and resumes after the last event.
 
 import { NodeUnavailable } from "../node-client.ts";
 import { type NodeRequest, type Session, send } from "./plan.ts";
 
 const RECONNECT_MS = 1000;
 
-/** One event of a stream. */
+/** One event of a Server-Sent Events stream. */
 interface StreamEvent {
   readonly name: string;
   readonly data: string;
 }
 
 /**
- * Passes the events of a stream to `take`. When the connection ends, it connects again and continues after the last event. The
- * first connection must succeed.
+ * Passes each event of a Server-Sent Events stream to `take`. When the connection ends, reconnects and resumes after the
+ * last event. The first connection must succeed.
  */
 export async function followEvents(
   session: Session,

@@ -24,7 +24,7 @@ interface Group extends Fields {
 }
 
 const shown = (offset: unknown): string => (offset === null ? "-" : String(offset));
-/** Formats how far a group is behind in time. Work queues do not report such a lag. */
+/** Formats a consumer group's lag in time. Work queues do not report such a lag. */
 const ageOf = (ms: unknown): string => (ms === 0 || ms === undefined ? "-" : ageText(Number(ms)));
 
 /** Builds the request of `ayder groups`, and the function that runs the command. */

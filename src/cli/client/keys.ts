@@ -15,7 +15,7 @@ import {
 } from "./plan.ts";
 import { durationOption } from "./topics.ts";
 
-/** A value as text, or as base64 when it is not text. */
+/** Converts the base64 value of a key to text for printing, or keeps the base64 when the value is not text. */
 function contentOf(base64: unknown): { readonly value: string } | { readonly value_b64: string } {
   const bytes = Buffer.from(String(base64), "base64");
   return isUtf8(bytes) ? { value: bytes.toString() } : { value_b64: String(base64) };

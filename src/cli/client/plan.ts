@@ -1,4 +1,4 @@
-// What all client commands have in common: each plans its request first, so that `--curl` can print it.
+// Code that all client commands of the CLI share. Each command first builds its HTTP request, so that `--curl` can print it.
 
 import { EXIT_CODES, FatalError } from "../../lib/fatal.ts";
 import { usageOf } from "../help.ts";
@@ -7,23 +7,23 @@ import { addressOf } from "../parse.ts";
 import type { CommandName } from "../table.ts";
 import { type Cell, tableOf, type Voice } from "../terminal.ts";
 
-/** A request to a node. */
+/** An HTTP request that a client command sends to a node. */
 export interface NodeRequest {
-  /** What the command is trying to do, for its error message: `create the topic`. */
+  /** What the CLI command is trying to do, for its error message, such as `create the topic`. */
   readonly act: string;
   readonly method?: "GET" | "POST" | "PUT" | "DELETE";
   /** The path and query string of the request's URL. */
   readonly path: string;
-  /** `stdin`: the body is read from standard input. */
+  /** The request body. `stdin` means that the body is read from standard input. */
   readonly body?: object | string | "stdin";
   readonly accept?: string;
 }
 
-/** A command that is ready to run. */
+/** A client command of the CLI that is ready to run: its HTTP request, and the function that runs it. */
 export interface Plan {
   /** The request that `--curl` prints: the command's first request, or a representative one. */
   readonly request: NodeRequest;
-  /** Sends the request, and prints the outcome. */
+  /** Runs the client command: sends its HTTP request, and prints the result. */
   readonly run: (session: Session) => Promise<void>;
 }
 
@@ -44,13 +44,13 @@ export interface Session {
   readonly voice: Voice;
   readonly url: URL;
   readonly token: string;
-  /** The trusted CA certificates; undefined: those of the system. */
+  /** The trusted CA certificates; undefined: the system's CA certificates are used. */
   readonly ca: string | undefined;
-  /** Whether to print JSON lines. */
+  /** Whether the client command prints its output as JSON lines. */
   readonly isJson: boolean;
 }
 
-/** Runs a client command, or prints its request. Returns the exit status. */
+/** Runs a client command, or with `--curl` prints its HTTP request. Returns the exit status. */
 export async function runPlan(
   { request, run }: Plan,
   { values }: { readonly values: ClientValues },
@@ -74,7 +74,7 @@ export async function runPlan(
 
 const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 
-/** The command line of `curl` for a request. A secret token stays in its environment variable. */
+/** Formats an HTTP request as a `curl` command line. A secret token appears only as `$AYDER_TOKEN`. */
 function curlOf(url: URL, { token, ca }: ClientValues, request: NodeRequest): string {
   const { method, path, body, accept } = request;
   const words = ["curl"];
@@ -90,7 +90,7 @@ function curlOf(url: URL, { token, ca }: ClientValues, request: NodeRequest): st
   return words.join(" ");
 }
 
-/** Sends a request. Throws `FatalError` when the node does not answer, or answers with an error. */
+/** Sends a client command's HTTP request. Throws `FatalError` when the node does not answer, or answers with an error. */
 export function send(
   { url, token, ca }: Session,
   { act, method, path, body, accept }: NodeRequest,
@@ -106,7 +106,7 @@ export function send(
   });
 }
 
-/** Sends a request, and returns the JSON of the reply. */
+/** Sends a client command's HTTP request, and returns the parsed JSON of the reply. */
 export const sendForJson = async (session: Session, request: NodeRequest): Promise<Fields> =>
   (await (await send(session, request)).json()) as Fields;
 
@@ -127,7 +127,7 @@ export function printRows(
   for (const line of lines) voice.print(line);
 }
 
-/** Prints the reply to a change: a sentence on a terminal, otherwise the JSON. */
+/** Prints the result of a command that changed something: a sentence on a terminal, otherwise the JSON reply. */
 export const printOutcome = ({ voice, isJson }: Session, reply: object, sentence: string): void =>
   voice.print(isJson ? JSON.stringify(reply) : sentence);
 
@@ -137,7 +137,7 @@ export function needed(command: CommandName, name: string, value: string | undef
   throw new FatalError("invalid_arguments", `${name} is missing\n${usageOf(command)}`);
 }
 
-/** A query string of the given parameters, without those that are undefined; empty when there are none. */
+/** Builds a URL query string from the parameters that are not undefined; empty when there are none. */
 export function queryOf(parameters: Readonly<Record<string, string | number | undefined>>): string {
   const given = Object.entries(parameters).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],

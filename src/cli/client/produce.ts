@@ -46,7 +46,7 @@ async function* requestsOf(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer>
   if (hasText(rest)) yield rest;
 }
 
-/** The end of the last line that fits into one request, else of the first line; 0 when no line is complete. */
+/** The position after the last input line that fits into one produce request, or else after the first line; 0 when no line is complete. */
 function endOf(bytes: Buffer): number {
   const last = bytes.lastIndexOf(NEWLINE, REQUEST_BYTES - 1) + 1;
   return last > 0 ? last : bytes.indexOf(NEWLINE) + 1;

@@ -62,7 +62,7 @@ const show = (request: Plan["request"]): Plan => ({
   run: async (session) => printQueue(session, await sendForJson(session, request)),
 });
 
-/** Prints the message counts of a queue. */
+/** Prints the message counts of a work queue. */
 export function printQueue(session: Session, reply: Fields): void {
   const head = ["READY", "LEASED", "DELAYED", "DEAD", "WORKERS WAITING", "TROUBLE"];
   printRows(session, [reply], head, (row) => [

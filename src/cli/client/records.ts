@@ -17,10 +17,10 @@ interface Message {
 }
 
 const PAGE_RECORDS = 1000;
-/** `ayder consume` without a group reads under this name. It commits no offset, so the node never creates the group. */
+/** The consumer group that `ayder consume` uses when none is given. No offset is committed, so the node never creates the group. */
 const NO_GROUP = "ayder.consume";
 
-/** Prints one record. `isRaw`: only the bytes of its value. */
+/** Prints one record. With `isRaw`, prints only the bytes of its value. */
 function printMessage(
   { voice, isJson }: Pick<Session, "voice" | "isJson">,
   message: Message,

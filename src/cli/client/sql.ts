@@ -51,7 +51,7 @@ async function printTable(session: Session, request: NodeRequest): Promise<Endin
   return reply;
 }
 
-/** Prints each row as soon as it arrives. */
+/** Prints each row of an SQL result as soon as it arrives. */
 async function printLines(session: Session, request: NodeRequest): Promise<Ending> {
   const reply = await send(session, { ...request, accept: "application/x-ndjson" });
   const decoder = new TextDecoder();

@@ -46,7 +46,7 @@ export const status = (): Plan => ({
   },
 });
 
-/** Only the leader knows how far the other nodes are behind, so it is asked if it can be reached. */
+/** Fetches the cluster's members, from the leader if it is reachable: only the leader knows the lag of the other nodes. */
 async function membershipOf(session: Session): Promise<Membership> {
   const { membership } = (await sendForJson(session, REQUEST)) as {
     readonly membership: Membership;

@@ -1,4 +1,4 @@
-// The commands that use a running node as its clients do, and the options that they share.
+// Defines the client commands of the CLI, which use the HTTP API of a running node, and the options that they share.
 
 import type { CommandFacts, Option } from "../option.ts";
 
@@ -45,7 +45,7 @@ const RAW = {
 } as const satisfies Option;
 const TOPIC = { name: "topic", summary: "The topic." } as const;
 
-/** The client commands by name. */
+/** The definitions of the CLI's client commands, by name. */
 export const CLIENT_COMMANDS = {
   topics: {
     summary: "List, show, create and delete topics.",

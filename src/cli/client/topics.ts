@@ -32,7 +32,7 @@ interface Partition {
   readonly bytes: number;
 }
 
-/** Milliseconds of an option like `--ttl 7d`; undefined when it is not given. */
+/** Parses a duration option like `--ttl 7d` into milliseconds; undefined when the option is not given. */
 export function durationOption(name: string, text: string | undefined): number | undefined {
   const ms = text === undefined ? undefined : durationMs(text);
   if (text !== undefined && ms === undefined)

@@ -1,10 +1,10 @@
-// Runs a command for each message of a work queue. The command gets the value on standard input. If it succeeds, the message is
-// done; otherwise the queue repeats it.
+// Runs an external command for each message of a work queue. The command gets the message's value on standard input. If
+// the command succeeds, the message is acknowledged; otherwise the queue delivers it again.
 
 import { PatientClient } from "../patient-client.ts";
 import type { Session } from "./plan.ts";
 
-/** The settings of a queue worker. */
+/** The settings of the CLI's worker, which runs a command for each message of a work queue. */
 interface Work {
   readonly topic: string;
   readonly group: string;
@@ -31,7 +31,7 @@ interface Message {
 const EXTEND_AT = 0.5;
 const REASON_CHARS_MAX = 200;
 
-/** Processes messages until the worker is stopped. Messages in progress are finished and settled first. */
+/** Processes work queue messages until the worker is stopped. Messages in progress are finished and settled first. */
 export async function runWorker(
   { voice, url, token, ca, isJson }: Session,
   work: Work,
@@ -70,7 +70,7 @@ export async function runWorker(
   if (!isJson) voice.print(`${counts.done} messages done, ${counts.failed} attempts failed`);
 }
 
-/** Runs the command and settles the message. Returns why it failed; undefined when it succeeded. */
+/** Runs the worker's command for one message, and settles the message. Returns why the command failed; undefined on success. */
 async function perform(
   client: PatientClient,
   { topic, group, command }: Work,
@@ -80,7 +80,7 @@ async function perform(
   const settle = (fields: object): Promise<unknown> =>
     client.ask("/broker/settle", { topic, group, ...fields });
   const leaseMs = Math.max(message.leased_until_ms - Date.now(), 1000);
-  // A failed extension is no reason to stop the work: the next one may succeed.
+  // Keep working if a lease extension fails: the next extension may succeed.
   const extending = setInterval(
     () => settle({ extend: [{ lease }] }).catch(() => undefined),
     leaseMs * EXTEND_AT,
@@ -104,7 +104,7 @@ async function runCommand(
     `AYDER_ATTEMPT=${attempt}`,
   ];
   if (key !== undefined) facts.push(`AYDER_KEY=${key}`);
-  // `env` adds these variables to those of this process.
+  // The `env` program passes the message's metadata to the command, in addition to this process's environment variables.
   const child = Bun.spawn(["env", ...facts, ...command], {
     stdin: new TextEncoder().encode(value),
     stdout: "inherit",

@@ -1,8 +1,8 @@
-// Sends the requests of the console to its node, with the token that the user entered.
+// Sends the HTTP requests of the web console to its node, with the token that the user entered.
 
-/** Name of the token in the storage of the browser. */
+/** The key under which the web console keeps the user's token in the browser's `localStorage`. */
 const STORED = "ayder.token";
-/** The token of a node on this machine that has no configured tokens. */
+/** The default token, which a node on this machine accepts when it has no configured tokens. */
 const LOCAL_TOKEN = "dev";
 
 /** An error reply of the node, or no reply at all (`unreachable`). */
@@ -16,15 +16,15 @@ export class Refused extends Error {
   }
 }
 
-/** A reply as JSON. The OpenAPI document describes its fields. */
+/** The parsed JSON of a node's reply. The OpenAPI document describes its fields. */
 export type Fields = ReturnType<typeof JSON.parse>;
 
 const token = (): string => localStorage.getItem(STORED) ?? LOCAL_TOKEN;
 
-/** Uses another token from now on. */
+/** Stores the token that the web console sends from now on. */
 export const useToken = (text: string): void => localStorage.setItem(STORED, text);
 
-/** Sends a request. Throws `Refused`. */
+/** Sends an HTTP request from the web console to its node. Throws `Refused` after an error reply or no reply. */
 export async function send(
   path: string,
   options: {
@@ -48,11 +48,11 @@ export async function send(
   throw new Refused(error, message ?? `The node answered with status ${reply.status}`);
 }
 
-/** Sends a request, and returns the reply as JSON. Throws `Refused`. */
+/** Sends an HTTP request to the node, and returns the reply's JSON. Throws `Refused` after an error reply or no reply. */
 export const call = async (...request: Parameters<typeof send>): Promise<Fields> =>
   (await send(...request)).json();
 
-/** The message of an error, for the user. */
+/** The message of an error, as the web console shows it to the user. */
 export const wordsOf = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
 

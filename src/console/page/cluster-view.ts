@@ -7,7 +7,7 @@ import { link, number, section, table, type View } from "./parts.ts";
 /** Base URLs of all nodes, as the cluster last reported them. The console links to them when its own node does not answer. */
 export let otherNodes: readonly string[] = [];
 
-/** Shows the cluster, and how many records arrive. */
+/** The web console's view of the cluster: its nodes, and the rate at which records arrive. */
 export function clusterView(): View {
   const summary = make("p", "", "hint");
   const nodes = make("div");
@@ -62,7 +62,7 @@ function stateOf({ ready, connected }: Fields): HTMLElement {
   return make("span", connected === false ? "down" : "not ready", "bad");
 }
 
-/** Number of records that were ever written to these topics. */
+/** Total number of records that were ever written to the given topics. */
 const endOf = (topics: readonly Fields[]): number =>
   topics
     .flatMap(({ partition_details: partitions }) => partitions)

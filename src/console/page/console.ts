@@ -1,5 +1,5 @@
-// The entry point of the console: shows the view that the address names, keeps it up to date, and asks for a token when the node
-// wants one.
+// The entry point of the web console: shows the view that the page's URL names, keeps the view up to date, and asks for a
+// token when the node requires one.
 
 import { find, say } from "../../lib/page/dom.ts";
 import { call, Refused, useToken, wordsOf } from "./api.ts";
@@ -59,7 +59,7 @@ function showUnreachable(): void {
 
 async function refresh(): Promise<void> {
   if (document.hidden || !tokenForm.hidden) return;
-  // Requests to a frozen or partitioned node do not fail: they wait.
+  // Use a timer to detect a frozen or partitioned node: requests to such a node hang instead of failing.
   const silence = setTimeout(showUnreachable, SILENCE_MS_MAX);
   try {
     await view?.refresh?.();

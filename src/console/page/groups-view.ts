@@ -1,4 +1,4 @@
-// Consumer groups: how far they are behind, and where they continue. Work queues: how many messages are in which state.
+// The web console's view of consumer groups (lag and offsets) and of work queues (message counts by state).
 
 import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
@@ -6,7 +6,7 @@ import { deleteButton, duration, form, link, number, section, table, type View }
 
 const pathOf = ({ topic, group }: Fields): string => `/broker/groups/${part(topic)}/${part(group)}`;
 
-/** The table of some groups. @param refresh Called after a group was changed. */
+/** Builds the HTML table of the given consumer groups. @param refresh Called after the user has changed a group. */
 export const groupTable = (groups: readonly Fields[], refresh: () => Promise<void>): HTMLElement =>
   table(
     "Groups",
@@ -26,7 +26,7 @@ export const groupTable = (groups: readonly Fields[], refresh: () => Promise<voi
     "No group has committed an offset.",
   );
 
-/** Shows all groups. */
+/** The web console's view of all consumer groups. */
 export function groupsView(): View {
   const list = make("div");
   const refresh = async (): Promise<void> => {

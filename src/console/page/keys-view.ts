@@ -1,4 +1,4 @@
-// Keys and their values, in one namespace at a time.
+// The web console's view of the key-value store, one namespace at a time.
 
 import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
@@ -17,7 +17,7 @@ function textOf(base64: string): string {
   }
 }
 
-/** Shows the keys of a namespace. */
+/** The web console's view of the keys in a key-value namespace. */
 export function keysView(): View {
   const list = make("div");
   let shown: { readonly namespace: string; readonly prefix: string } | undefined;

@@ -1,11 +1,11 @@
-// Finds messages of a topic by position, time, key and text, and shows new ones as they arrive.
+// The web console's message browser: finds a topic's messages by position, time, key and text, and shows new messages live.
 
 import { make, say } from "../../lib/page/dom.ts";
 import { call, type Fields, part, send, wordsOf } from "./api.ts";
 import { form, table } from "./parts.ts";
 
 const SHOWN_MAX = 100;
-/** Characters of a value that are shown. The rest of a large value would only slow down the page. */
+/** Maximum characters of a record's value that the console shows. The rest of a large value would only slow down the page. */
 const VALUE_CHARS_MAX = 20_000;
 const SUMMARY_CHARS = 160;
 const START = [
@@ -15,7 +15,7 @@ const START = [
   ["since=24h", "of the last 24 hours"],
 ] as const;
 
-/** The form and the list of messages. */
+/** Builds the web console's search form and result list for the messages of a topic. */
 export function messages(topic: string): HTMLElement {
   const list = make("div");
   const shown: Fields[] = [];
@@ -52,7 +52,7 @@ export function messages(topic: string): HTMLElement {
     const take = (record: Fields): void => {
       shown.unshift(record);
       shown.length = Math.min(shown.length, SHOWN_MAX);
-      // Stop reading records once the user has left the view.
+      // Stop reading new records once the user has left the console's message list.
       if (list.isConnected) list.replaceChildren(tableOf(shown));
       else following?.abort();
     };
@@ -71,7 +71,7 @@ export function messages(topic: string): HTMLElement {
   return make("div", [search, list]);
 }
 
-/** Searches with SQL when there is something to compare, and reads from a position otherwise. */
+/** Finds a topic's messages: with SQL when the user searches for a key or a text, otherwise by reading from a position. */
 async function find(topic: string, wanted: Readonly<Record<string, string>>): Promise<Fields[]> {
   const { from = "newest", offset = "", key = "", text = "" } = wanted;
   if (key !== "" || text !== "") return searched(topic, { from, offset, key, text });
@@ -113,7 +113,7 @@ async function searched(
   );
 }
 
-/** Reads new records until `signal` ends it. */
+/** Streams the new records of a topic until `signal` is aborted. */
 async function tail(
   topic: string,
   signal: AbortSignal,

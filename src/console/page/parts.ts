@@ -1,19 +1,19 @@
-// The parts that all views consist of: sections, tables, forms and numbers.
+// The building blocks of all views of the web console: sections, tables, forms and formatted numbers.
 
 import { make, say, unlessBusy } from "../../lib/page/dom.ts";
 import { call, wordsOf } from "./api.ts";
 
-/** A cell of a table. */
+/** The content of a table cell in the web console. */
 export type Cell = string | number | Node;
 
-/** A view: its elements, and what to update every two seconds. */
+/** A view of the web console: its DOM elements, and the function that refreshes them every two seconds. */
 export interface View {
   readonly title: string;
   readonly nodes: readonly Node[];
   readonly refresh?: () => Promise<void>;
 }
 
-/** A section with a heading. */
+/** Creates an HTML section with a heading. */
 export function section(title: string, ...content: readonly Node[]): HTMLElement {
   const heading = make("h2", title);
   heading.id = `title-${title.toLowerCase().replaceAll(/\W+/g, "-")}`;
@@ -22,7 +22,7 @@ export function section(title: string, ...content: readonly Node[]): HTMLElement
   return element;
 }
 
-/** A table in a container that scrolls horizontally. Shows `empty` when there are no rows. */
+/** Creates an HTML table in a container that scrolls horizontally. Shows `empty` when there are no rows. */
 export function table(
   name: string,
   columns: readonly string[],
@@ -59,7 +59,7 @@ export function table(
   return place;
 }
 
-/** A link to another view. */
+/** Creates a link to another view of the web console. */
 export function link(text: string, href: string): HTMLAnchorElement {
   const element = make("a", text);
   element.href = href;
@@ -75,7 +75,7 @@ export function deleteButton(
 ): HTMLButtonElement {
   const element = make("button", text);
   element.type = "button";
-  // The path is an attribute, so that `update` never keeps a button that deletes something else.
+  // Store the path in an attribute of the delete button, so that the DOM `update` never keeps a button that deletes something else.
   element.value = path;
   element.addEventListener("click", () => {
     unlessBusy(element, async () => {
@@ -88,18 +88,18 @@ export function deleteButton(
   return element;
 }
 
-/** A field of a form. */
+/** The definition of an input field in a form of the web console. */
 export interface Field {
   readonly name: string;
   readonly label: string;
   readonly value?: string;
   readonly type?: "text" | "number" | "area";
-  /** The choices of a menu. */
+  /** The choices of a form field that is a drop-down menu. */
   readonly choices?: readonly (readonly [value: string, text: string])[];
   readonly isRequired?: boolean;
 }
 
-/** A form. `handle` returns the outcome for the user. What was typed stays after an error. */
+/** Creates an HTML form. `handle` runs on submit, and returns the outcome for the user. The typed input is kept after an error. */
 export function form(
   fields: readonly Field[],
   action: string,
@@ -150,7 +150,7 @@ export function showError(text: string, ...more: readonly Node[]): void {
   notice.hidden = text === "";
 }
 
-/** Bytes in a readable unit. */
+/** Formats a number of bytes in a readable unit. */
 export function bytes(count: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let value = count;
@@ -159,7 +159,7 @@ export function bytes(count: number): string {
   return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`;
 }
 
-/** A duration in a readable unit. */
+/** Formats a duration in a readable unit. */
 export function duration(ms: number): string {
   if (ms < 1000) return `${ms} ms`;
   const seconds = ms / 1000;
@@ -170,6 +170,6 @@ export function duration(ms: number): string {
     : `${(seconds / 86_400).toFixed(0)} d`;
 }
 
-/** Whole numbers with spaces between thousands. */
+/** Formats a whole number with spaces between thousands. */
 export const number = (count: number): string =>
   count.toLocaleString("en").replaceAll(",", "\u202f");

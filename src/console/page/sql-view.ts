@@ -1,4 +1,4 @@
-// Runs SQL over topics. When the last column is a number, the rows have bars.
+// The web console's SQL view: runs statements over topics. When the last column is a number, each row shows it as a bar.
 
 import { make } from "../../lib/page/dom.ts";
 import { call } from "./api.ts";
@@ -7,7 +7,7 @@ import { type Cell, form, number, section, table, type View } from "./parts.ts";
 const EXAMPLE = 'select key, count(*) as n from "orders" group by 1 order by n desc limit 20';
 const BARS_MAX = 100;
 
-/** The view with the statement and its result. */
+/** The web console's view with an SQL statement and its result. */
 export function sqlView(): View {
   const result = make("div");
   const run = form(
@@ -21,7 +21,7 @@ export function sqlView(): View {
       return `${number(rows.length)} rows from ${number(stats.records)} records in ${took} ms`;
     },
   );
-  // Run the statement with the keyboard shortcut that is usual in SQL consoles.
+  // Run the SQL statement on the keyboard shortcut that is usual in SQL consoles.
   run.addEventListener("keydown", (event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run.requestSubmit();
   });

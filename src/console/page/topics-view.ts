@@ -1,4 +1,4 @@
-// The list of topics, and the view of one topic: its messages, its partitions and a form to write to it.
+// The web console's list of topics, and its view of one topic: messages, partitions and a form for writing records.
 
 import { make, update } from "../../lib/page/dom.ts";
 import { call, type Fields, part } from "./api.ts";
@@ -30,7 +30,7 @@ const keptOf = ({ retention }: Fields): string => {
   return limits.length === 0 ? "for ever" : limits.join(", ");
 };
 
-/** Shows all topics. */
+/** The web console's view of all topics. */
 export function topicsView(): View {
   const list = make("div");
   const refresh = async (): Promise<void> => {
@@ -70,7 +70,7 @@ export function topicsView(): View {
   };
 }
 
-/** Shows one topic. */
+/** The web console's view of one topic. */
 export function topicView(name: string): View {
   const facts = make("p", "", "hint");
   const partitions = make("div");

@@ -103,7 +103,7 @@ function sharedHash(services: HttpServices): () => Promise<ShownHash> {
   };
 }
 
-/** The admin routes. */
+/** Creates the admin routes of the HTTP API, for operators of the node. */
 export function adminRoutes(services: HttpServices): readonly Route[] {
   const hashNow = sharedHash(services);
   return [

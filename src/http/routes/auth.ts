@@ -1,4 +1,4 @@
-// The route for short-lived tokens.
+// The HTTP route that issues short-lived, signed tokens.
 
 import { fail, succeed } from "../../lib/result.ts";
 import { refuse } from "../../model/errors.ts";
@@ -34,7 +34,7 @@ export const authRoutes = (services: HttpServices): readonly Route[] => [
         return fail(refuse("forbidden", `Token does not cover all topics that match ${topics}`));
       const expiresMs = Date.now() + ttl * 1000;
       const token = services.authority.sign(grant, { access, topics, expiresMs });
-      // The token of the request may have been removed while its body arrived.
+      // A configuration reload may have removed the request's token while the request body was arriving.
       return token === undefined
         ? fail(refuse("unauthorized"))
         : succeed(jsonReply({ ok: true, token, expires_ms: expiresMs }));

@@ -1,6 +1,6 @@
-// Streams a backup while the node serves. The next chunk is read only when the client has received the last one, with a
-// pause for other requests. A client that stops reading is disconnected. Its file then lacks the end mark, so it is rejected
-// as a backup.
+// Streams a backup over HTTP while the node keeps serving. The next chunk is read only when the client has received the
+// previous chunk, with a pause for other requests. A client that stops reading is disconnected. Its backup file then lacks
+// the end marker, so the file is rejected as incomplete.
 
 import type { BackupStream, HeldFiles } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
@@ -45,7 +45,7 @@ const CUT_OFF = refuse(
   "No leader has confirmed that this node is up to date: use another node, or consistency=local to back up the data of this one",
 );
 
-/** The backup routes. */
+/** Creates the HTTP routes that stream a backup of the node. */
 export const backupRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, WHOLE, (call) => begin(services, call)),
   guarded(services, INCREMENT, (call) =>
@@ -123,7 +123,7 @@ function streamOf(services: HttpServices, backup: BackupStream): ReadableStream<
       },
       cancel: close,
     },
-    // Read no chunk before the client asks for it.
+    // No read-ahead: read a chunk of the backup only when the client is ready for it.
     { highWaterMark: 0 },
   );
 }

@@ -68,7 +68,7 @@ const TRANSFER = change("transfer", {
   reply: NodeReply,
 });
 
-/** The cluster routes. */
+/** Creates the HTTP routes that show and change the members of the cluster. */
 export const clusterRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, MEMBERSHIP, () => {
     const { leaderId, term, epoch, isChanging, featureLevel, nodes } = services.broker.membership();

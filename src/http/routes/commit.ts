@@ -24,14 +24,14 @@ const DOC: RouteDoc = {
   reply: CommitReply,
 };
 
-/** The commit route. */
+/** Creates the HTTP route that commits offsets of a consumer group. */
 export const commitRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, DOC, (call) =>
     withJson(services, call, CommitParts, (body) => commit(services, call, body)),
   ),
 ];
 
-/** A commit of one or several partitions. */
+/** A request to commit a consumer group's offsets in one or several partitions. */
 interface Request {
   readonly topic: string;
   readonly group: string;

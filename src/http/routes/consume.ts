@@ -45,7 +45,7 @@ const TOPIC: RouteDoc = {
   mayRedirect: true,
 };
 
-/** The consume routes. */
+/** Creates the HTTP routes with which consumers read pages of records. */
 export const consumeRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, PARTITION, (call) => {
     const path = checkPath(ConsumePath, call.params);
@@ -88,9 +88,9 @@ interface Poll {
 
 /** The topic and offsets that were already resolved for a consume request, for example before a long poll. */
 interface Known {
-  /** Id of the topic; 0 if it did not exist. */
+  /** Id of the topic when the consume request last looked it up; 0 if the topic did not exist. */
   readonly topicId: number;
-  /** The next offset of each partition that the request reads; negative: the first readable one. */
+  /** The next offset of each partition that the consume request reads; negative: the partition's first readable offset. */
   readonly offsets: readonly number[];
 }
 
@@ -129,9 +129,7 @@ function begin(services: HttpServices, poll: Poll): Outcome | Promise<Outcome> {
   );
 }
 
-/**
- * Replies with the available records, or waits and looks again. A topic that does not exist is treated like an empty one.
- */
+/** Answers a consume request with the available records, or waits and checks again. A missing topic is treated as empty. */
 function look(
   services: HttpServices,
   poll: Poll,
@@ -139,7 +137,7 @@ function look(
 ): Outcome | Promise<Outcome> {
   const { broker, lifecycle } = services;
   const { call, path, query } = poll;
-  // When the node stops during a wait, the client gets an empty reply and can continue with another node.
+  // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
   const gate = known !== undefined && lifecycle.isStopping ? undefined : readGate(services);
   if (gate !== undefined) return fail(gate);
   const highest = Math.max(path.partition ?? 0, ...(query.offsets?.keys() ?? []));
@@ -159,7 +157,7 @@ function look(
     const offset = offsets[i] ?? -1;
     if (query.strict === true && offset >= 0 && offset < startOffset)
       return fail(offsetRemoved(offset, startOffset));
-    // Do not count deleted records, below the partition's start offset, as available. This also holds with `strict`.
+    // Do not count deleted records, below the partition's start offset, as available. This also holds with the `strict` parameter.
     const from = Math.max(offset, startOffset);
     available += Math.max(0, nextOffset - from);
     parts.push({ partition, nextOffset: from, endOffset: nextOffset });
@@ -170,25 +168,25 @@ function look(
   );
 }
 
-/** The first offset to read in each partition; negative: the first readable one. */
+/** The offset at which a consume request starts in each partition; negative: the partition's first readable offset. */
 function offsetsOf(
   { broker }: HttpServices,
   { path, query }: Poll,
   topic: TopicView,
   known: Known | undefined,
 ): readonly number[] {
-  // If the topic was created or recreated during the wait, start at its first record: old offsets are meaningless in it.
+  // If the topic was created or recreated during the long poll, start at its first record: earlier offsets do not apply to it.
   if (known !== undefined) return known.topicId === topic.id ? known.offsets : [];
   return partitionsOf(topic, path.partition).map((partition) => {
     const asked = query.offsets?.get(partition) ?? query.offset;
-    // 0 means the first readable offset, unless `strict` asks for exactly offset 0.
+    // A requested offset of 0 means the first readable offset, unless the `strict` parameter asks for exactly offset 0.
     if (asked !== undefined) return asked === 0 && query.strict !== true ? -1 : asked;
     const committed = broker.committedOffset(topic.id, partition, path.group);
     return committed === undefined ? -1 : committed + 1;
   });
 }
 
-/** Waits when there are fewer records than the request wants; undefined when the wait is over. */
+/** Long-polls while there are fewer records than the consume request wants; undefined when the wait is over. */
 function waitForMore(
   services: HttpServices,
   poll: Poll,
@@ -227,8 +225,8 @@ function wait(
   if (leftMs <= 0 || request.signal.aborted) return undefined;
   return longPoll(services, request, leftMs, subscribe).then(async (over) => {
     if (!over.ok) return over;
-    // One record can wake thousands of requests, each of which looks at all partitions. The outcome is wrapped in an object so
-    // that the read scheduler does not await it.
+    // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read
+    // scheduler. The outcome is wrapped in an object so that the scheduler does not await it.
     const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
     return seen.outcome;
   });
@@ -243,7 +241,7 @@ const noRecords = ({ partition }: Path): Outcome =>
     ),
   );
 
-/** Replies with the available records. */
+/** Answers a consume request with the records that are available now. */
 function reply(
   services: HttpServices,
   { path, query }: Poll,
@@ -259,7 +257,7 @@ function reply(
     );
   }
   const before = parts.map(({ nextOffset }) => nextOffset);
-  // Report positions that the request set explicitly: they do not follow from the group's committed offsets.
+  // The reply also lists offsets that the consume request set explicitly: they do not follow from the group's committed offsets.
   const isAsked = ({ partition }: PagePart): boolean =>
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;

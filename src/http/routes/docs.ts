@@ -24,8 +24,8 @@ SwaggerUIBundle({ url: "/openapi.json", dom_id: "#swagger-ui", validatorUrl: nul
 const INLINE = /<(script|style)>(.*?)<\/\1>/gs;
 
 /**
- * The content security policy of a page: it allows files and requests of this node, and the inline scripts and styles by
- * their hashes.
+ * The content security policy of an HTML page: it allows files from and requests to this node, and the page's inline
+ * scripts and styles by their hashes.
  */
 function policyOf(text: string): string {
   const hashes = { script: "", style: "" };
@@ -47,7 +47,7 @@ const html = (text: string) =>
     }),
   );
 
-/** The headers of the console. Its content security policy allows files from and requests to this node only. */
+/** The HTTP headers of the web console. Its content security policy allows files from and requests to this node only. */
 const CONSOLE_HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -70,7 +70,7 @@ const asset = (path: string, type: string) => () =>
     }),
   );
 
-/** Replies with a file of the documentation. Drawings contain inline styles. */
+/** Replies with a file of the documentation. The headers allow inline styles, which its drawings contain. */
 const docsFile = ({ type, text }: { readonly type: string; readonly text: string }) =>
   succeed(
     new Response(text, {
@@ -194,7 +194,7 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
     "The OpenAPI document of this node",
     v.looseObject({}),
   );
-  // Generated at the first request, together with the import of its generator, to keep the start of the node fast.
+  // The OpenAPI document. It is generated, and its generator imported, only at the first request, to keep the node's start fast.
   let text: Promise<string> | undefined;
   docs.push([
     openApi,

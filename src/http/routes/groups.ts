@@ -98,7 +98,7 @@ const DELETE: RouteDoc = {
   reply: DeleteGroupReply,
 };
 
-/** The routes for groups. */
+/** Creates the HTTP routes that list, show, reset and delete consumer groups. */
 export const groupRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, ALL, async (call) => {
     const query = checkQuery(AllGroupsQuery, call.request.url);

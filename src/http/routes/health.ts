@@ -27,7 +27,7 @@ const READY: RouteDoc = {
   otherReplies: { 503: ReadyReply },
 };
 
-/** The routes for health checks. */
+/** Creates the HTTP routes for liveness and readiness checks. */
 export const healthRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, HEALTH, () => succeed(textReply('{"ok":true}'))),
   guarded(services, READY, () => {

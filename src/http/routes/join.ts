@@ -13,7 +13,7 @@ import type { HttpServices } from "../services.ts";
 import { streamRequest, tooManyRows } from "../stream-request.ts";
 import { openSource } from "../stream-source.ts";
 
-/** The route of a join, as the OpenAPI document describes it. */
+/** The HTTP route that joins two topics, as the OpenAPI document describes it. */
 export const JOIN_DOC: RouteDoc = {
   method: "POST",
   path: "/broker/join",
@@ -31,7 +31,7 @@ export const JOIN_DOC: RouteDoc = {
   otherForms: ["application/x-ndjson"],
 };
 
-/** Prepares a join for the process that runs it. */
+/** Prepares a join of two topics for the child process that runs it. */
 export async function openJoin(
   services: HttpServices,
   call: Call,

@@ -1,4 +1,4 @@
-// The route that deletes many keys in pages. Each page is one log entry.
+// The HTTP route for bulk deletion from the key-value store. Keys are deleted in pages, and each page is one log entry.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result } from "../../lib/result.ts";
@@ -29,7 +29,7 @@ const DOC: RouteDoc = {
   reply: DeleteKeysReply,
 };
 
-/** The route that deletes many keys. */
+/** Creates the HTTP route for bulk deletion from the key-value store. */
 export const eraseRoute = (services: HttpServices): Route =>
   writeRoute(services, DOC, new Eraser(services));
 
@@ -59,7 +59,7 @@ class Eraser implements WriteHandler {
     const query = checkQuery(DeleteKeysQuery, request.url);
     if (!query.ok) return query.error;
     const { prefix, all = false, timeout_ms: timeoutMs } = query.value;
-    // Require either `prefix` or `all`: an empty variable in a script must not delete the whole namespace.
+    // Require either `prefix` or `all`: an empty variable in a script must not delete the whole key-value namespace.
     if ((prefix === undefined) !== all) return WHICH;
     const { config, waiters } = this.#services;
     const { namespace } = path.value;
@@ -71,7 +71,7 @@ class Eraser implements WriteHandler {
     return "later";
   }
 
-  /** Finds the keys to delete, after everything that was acknowledged before is applied. */
+  /** Lists the keys for a bulk deletion, once this node has applied all writes that were acknowledged before. */
   async #find(
     namespace: string,
     { prefix, timeout_ms: timeoutMs }: Asked,
@@ -89,7 +89,7 @@ class Eraser implements WriteHandler {
     { ack, timeout_ms: timeoutMs, timing = false }: Asked,
   ): void {
     const { broker, waiters } = this.#services;
-    // If the request timed out while its keys were listed, the client already has an error: delete nothing.
+    // If the bulk deletion timed out while its keys were listed, the client already has an error: delete nothing.
     const found = waiters.isWaiting(slot) ? page : fail(refuse("timeout"));
     if (!found.ok) {
       waiters.refuse(slot, found.error);

@@ -1,5 +1,6 @@
-// Streams the changes to the keys of a namespace as Server-Sent Events. It reads the log by position, so a client that
-// reconnects misses no change. The `id` of an event is the number of the last batch that was sent completely.
+// Streams the changes to a key-value namespace as Server-Sent Events. The changes are read from the log by index, so a
+// client that reconnects misses none. The `id` of an event is the batch id (log index) of the last entry that was sent
+// completely.
 
 import type { KeyChange, KeyChangesFound } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
@@ -15,11 +16,11 @@ import type { HttpServices } from "../services.ts";
 import { streamedReply } from "../streamed-reply.ts";
 import { tooManyReaders } from "../waiting.ts";
 
-/** The parameters of a watch. */
+/** The parameters of a watch, which streams the changes to a key-value namespace. */
 export interface WatchRequest {
   readonly namespace: string;
   readonly prefix: Uint8Array;
-  /** The batch id at which the watch starts; `start`: send all existing keys first; undefined: only future changes. */
+  /** The batch id (log index) at which a key watch starts; `start`: send all existing keys first; undefined: only future changes. */
   readonly from: number | "start" | undefined;
 }
 
@@ -49,7 +50,7 @@ export function watchKeys(
     const isGone = from.value < found.firstIndex && found.firstIndex > 1;
     if (isGone && !isFromStart) return fail(removed(from.value, found.firstIndex));
     if (request.method === "HEAD") return succeed(new Response(null, { headers: HEADERS }));
-    // A client that has missed changes gets all keys again.
+    // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
     const next = isFromStart && (isGone || !isResumed) ? undefined : from.value;
     return succeed(
       streamedReply(openStream(services, new Watch(services, asked, next)), { headers: HEADERS }),
@@ -81,26 +82,23 @@ const removed = (from: number, firstIndex: number): Refusal =>
 
 const encoder = new TextEncoder();
 const HELLO = encoder.encode(": open\n\n");
-/**
- * A keep-alive with the current position, so that a client can resume there even if no watched key has changed for a long
- * time.
- */
+/** A keep-alive with the key watch's current log position, so that a client can resume there even if no watched key has changed for a long time. */
 const keepAliveAt = (nextIndex: number): Uint8Array =>
   encoder.encode(`: alive\nid: ${nextIndex - 1}\n\n`);
 
 const end = (reason: string): StreamEnd =>
   new StreamEnd(encoder.encode(`event: end\ndata: {"reason":"${reason}"}\n\n`));
 
-/** Produces the events for one client that watches one namespace. */
+/** Produces the server-sent events for one client that watches a key-value namespace. */
 class Watch implements StreamSource {
   readonly hello = HELLO;
   readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
   readonly #services: HttpServices;
   readonly #asked: WatchRequest;
   #nextIndex: number;
-  /** The last key sent, while the initial listing of existing keys is in progress. */
+  /** The last key sent to the watching client, while the initial listing of existing keys is in progress. */
   #lastKey: Uint8Array | undefined;
-  /** Set after the initial listing of keys: the last batch that was applied while the listing ran. */
+  /** Set after a watch's initial listing of keys: the index of the last log entry that was applied while the listing ran. */
   #readyIndex: number | undefined;
 
   /** @param nextIndex The log index at which the watch starts; undefined: send all existing keys first. */
@@ -112,7 +110,7 @@ class Watch implements StreamSource {
   }
 
   keepAlive(): Uint8Array {
-    // A client must not resume at an id before it has all present keys and the event `ready`.
+    // A watching client gets no event id to resume from until it has received all existing keys and the `ready` event.
     const isReady = this.#lastKey === undefined && this.#readyIndex === undefined;
     return isReady ? keepAliveAt(this.#nextIndex) : HELLO;
   }
@@ -158,7 +156,7 @@ class Watch implements StreamSource {
     if (!found.ok) return undefined;
     const { keys, next_after: next } = found.value;
     this.#lastKey = next === null ? undefined : encoder.encode(next);
-    // The listing may or may not include changes since the watch began, so all of them are sent after it.
+    // The initial key listing may or may not include changes made since the watch began, so all those changes are sent after it.
     if (next === null) this.#readyIndex = this.#services.broker.appliedBatchId;
     const batch = this.#nextIndex - 1;
     const events = keys.map(
@@ -183,7 +181,7 @@ class Watch implements StreamSource {
       ({ key }) => Buffer.compare(key.subarray(0, prefix.length), prefix) === 0,
     );
     const lines = shown.map((change, i) => {
-      // Only the last event of a batch has an `id`: a client that is disconnected before that event gets the whole batch again.
+      // Only the last event of a log entry has an `id`: a client that is disconnected before that event gets all of the entry's changes again.
       const isLast = shown[i + 1]?.index !== change.index;
       return eventOf(this.#services, change, isLast);
     });

@@ -133,7 +133,7 @@ export const kvRoutes = (services: HttpServices): readonly Route[] => [
   eraseRoute(services),
 ];
 
-/** The routes to put or delete one key. */
+/** Creates the HTTP routes that put or delete one key of the key-value store. */
 export const keyWriteRoutes = (services: WriteServices): readonly Route[] => [
   writeRoute(services, POST, new KeyWriter(services, true)),
   writeRoute(services, PUT, new KeyWriter(services, true)),
@@ -142,7 +142,7 @@ export const keyWriteRoutes = (services: WriteServices): readonly Route[] => [
 
 const NO_VALUE = new Uint8Array(0);
 
-/** Handles the body of a request that changes a key. */
+/** Handles an HTTP request that puts or deletes one key, once its body has arrived. */
 class KeyWriter implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName = "Value";
@@ -270,7 +270,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { watch, from, prefix = NO_VALUE } = query.value;
   if (watch === true) return watchKeys(services, call.request, { namespace, prefix, from });
   return confirmed(services, query.value, async () => {
-    // The listing includes all changes up to this batch id, and may include later ones.
+    // The key listing includes all changes up to this batch id (log index), and may include later changes.
     const batchId = services.broker.appliedBatchId;
     const page = await pageOfKeys(services, namespace, query.value);
     return page.ok

@@ -6,7 +6,7 @@ import type { HttpServices } from "../services.ts";
 
 const HEADERS = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
 
-/** The metrics routes. They call the text functions at each scrape, because these change while the node starts. */
+/** Creates the metrics routes. They look up the functions that render the metrics at each scrape, because startup replaces them. */
 export const metricsRoutes = (services: HttpServices): readonly Route[] => {
   const serve = (
     doc: Pick<RouteDoc, "path" | "id" | "summary">,

@@ -19,7 +19,7 @@ import type { WriteServices } from "../services.ts";
 import { ackOf, timeoutOf } from "../waiters.ts";
 import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 
-/** The headers that are stored with records. Clients can add others that begin with `record-` or `ce-`. */
+/** The HTTP request headers that are stored with records. Clients can add other headers that begin with `record-` or `ce-`. */
 const RECORD_HEADERS = Object.entries({
   traceparent: "The trace to which the record belongs.",
   tracestate: "More about this trace.",
@@ -79,7 +79,7 @@ class ProduceHandler implements WriteHandler {
   readonly bodyName: string;
   readonly #services: WriteServices;
   readonly #isBatch: boolean;
-  // The query and request objects are filled and used within one turn of the event loop, so all requests can share them.
+  // All produce requests share these query and request objects, which are filled and used without yielding to the event loop.
   readonly #query = new ProduceQuery();
   readonly #request = emptyRequest();
 
@@ -135,7 +135,7 @@ class ProduceHandler implements WriteHandler {
     return broker.produce(waiter, produce);
   }
 
-  /** Returns why a new topic would refuse this request. In that case the topic is not created. */
+  /** Returns why a newly created topic would refuse this produce request. In that case the topic is not created automatically. */
   #refusalOfNew(name: string, body: Uint8Array): Refusal | undefined {
     const { recordBytesMax, rocket } = this.#services.config;
     const { partition, expectedOffset, idempotencyKey } = this.#query;
@@ -144,7 +144,7 @@ class ProduceHandler implements WriteHandler {
     if (expectedOffset > 0) return noSuchTopic(name);
     if (rocket.defaultMode === "rocket" && idempotencyKey !== undefined) return NO_ROCKET_KEY;
     if (!this.#isBatch) return undefined;
-    // Split a copy, because `splitLines` changes the body, which is split again once the topic exists.
+    // Split a copy of the NDJSON body: `splitLines` changes its input, and the body is split again once the topic exists.
     const lines = splitLines(body.slice(), recordBytesMax);
     return lines.ok ? undefined : lines.error;
   }
@@ -167,34 +167,35 @@ class ProduceHandler implements WriteHandler {
   }
 }
 
-/** The record was not stored. Only the outcome of the topic creation is unknown. */
+/** The refusal when a produce request times out while its topic is created. The record was not stored, but the topic may exist. */
 const topicTooSlow = (name: string): Refusal =>
   refuse("timeout", `Topic ${name} was not created in time, and the record was not stored`, {
     outcome: "not_written",
   });
 
-/** The delay of a record for work queues, which is stored as a header. */
+/** Converts a produce request's delivery delay for work queues into the record header that stores it. */
 function delayOf({ delayMs, notBeforeMs }: ProduceQuery): [string, string] | undefined {
   if (delayMs >= 0) return [DELAY_HEADER, `${delayMs}`];
   return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
 }
 
-/** Number of headers in every HTTP/1.1 request with a body and a token. A request with no more has no record headers. */
+/** Number of headers in every HTTP/1.1 request with a body and a token. A request with only this many has no record headers. */
 const USUAL_HEADERS = 3;
 const HEADER_PREFIX = "record-";
-/** The trace that a record belongs to (W3C Trace Context). */
+/** The HTTP headers that identify the trace that a record belongs to (W3C Trace Context). */
 const TRACE_HEADERS = ["traceparent", "tracestate"];
 
 /**
- * The headers for the records of a request: `record-*` without the prefix, its trace, and `ce-*` if it is a CloudEvent in binary
- * mode. Undefined when it has none. @param own A header that the node adds.
+ * Encodes the HTTP headers that are stored with a request's records: `record-*` without the prefix, the trace context, and
+ * `ce-*` for a CloudEvent in binary mode. Undefined when there are none.
+ * @param own A record header that the node itself adds.
  */
 function recordHeadersOf(
   headers: Headers,
   own: [string, string] | undefined,
 ): Uint8Array | undefined {
   let pairs = own && [own];
-  // Walking the headers takes 1.5 microseconds. `count` is an extension of Bun.
+  // Iterating over the request headers takes 1.5 microseconds, so check their number first. `Headers.count` is an extension of Bun.
   if ((headers as Headers & { readonly count: number }).count <= USUAL_HEADERS)
     return pairs && encodeHeaders(pairs);
   const isCloudEvent = headers.get("ce-id") !== null;
@@ -210,11 +211,11 @@ function recordHeadersOf(
 
 /** The query parameters of a produce request. */
 export class ProduceQuery {
-  /** The partition to write to; -1: not given. */
+  /** The partition that the produce request names; -1: not given. */
   partition = -1;
   key: Uint8Array | undefined = undefined;
   idempotencyKey: Uint8Array | undefined = undefined;
-  /** The offset that the first record must get; -1: not given. */
+  /** The offset that the produce request's first record must get; -1: not given. */
   expectedOffset = -1;
   ack: Ack = "configured";
   /** The `timeout_ms` parameter; -1: not given. 0: the write is answered as soon as the leader has synced it. */
@@ -224,7 +225,7 @@ export class ProduceQuery {
   delayMs = -1;
   notBeforeMs = -1;
 
-  /** Resets the query parameters to their defaults, for the next request. */
+  /** Resets the parsed query parameters to their defaults, for the next produce request. */
   reset(): void {
     this.partition = -1;
     this.key = undefined;
@@ -239,8 +240,9 @@ export class ProduceQuery {
 }
 
 /**
- * Fills `query` from `url`, or returns why the URL is refused. The common, plain form is parsed in one pass, without allocating
- * anything for missing parameters. The schema handles all other forms. A property test checks that both give the same result.
+ * Parses the URL of a produce request into `query`, or returns why the URL is refused. The common, plain form is parsed in
+ * one pass, without allocating
+ * anything for missing parameters. The schema handles all other forms. A property test checks that both parsers give the same result.
  */
 export function readProduceQuery(url: string, query: ProduceQuery): Refusal | undefined {
   query.reset();
@@ -266,7 +268,7 @@ function readBySchema(url: string, query: ProduceQuery): Refusal | undefined {
   return undefined;
 }
 
-// Any number of 15 digits is a safe integer. The schema handles longer numbers.
+// Most digits that the fast query parser accepts: any number of 15 digits is a safe integer. The schema handles longer numbers.
 const PLAIN_DIGITS_MAX = 15;
 
 /** Parses `url[from, to)` as a decimal integer; -1 if it is empty, too long or not only digits. */
@@ -281,10 +283,10 @@ function plainNumber(url: string, from: number, to: number): number {
   return value;
 }
 
-// A `timeout_ms` up to this value is always valid. The schema checks larger ones.
+// A `timeout_ms` up to this value is always valid, so the fast query parser accepts it. The schema checks larger values.
 const PLAIN_TIMEOUT_MS_MAX = 100_000;
 
-/** Returns false when the schema must parse the query. */
+/** The fast parser for the common form of a produce request's query string. Returns false when the schema must parse it instead. */
 function readPlain(url: string, start: number, query: ProduceQuery): boolean {
   let at = start;
   while (at < url.length) {
@@ -309,7 +311,8 @@ function readPlain(url: string, start: number, query: ProduceQuery): boolean {
       query.key = plainBytes(url, equals + 1, end);
       if (query.key === undefined || query.key.length === 0) return false;
     } else {
-      // `ack`, `timing` and `expected_offset` are rare, and an unknown name may be the percent-encoded form of a known one.
+      // Leave other parameters to the schema: `ack`, `timing` and `expected_offset` are rare, and an unknown name may be
+      // the percent-encoded form of a known name.
       return false;
     }
     at = end + 1;
@@ -319,7 +322,7 @@ function readPlain(url: string, start: number, query: ProduceQuery): boolean {
 
 const PLAIN_BYTES_MAX = 256;
 
-/** The bytes of a value without escapes; undefined when it has a character that must be decoded. */
+/** The bytes of a query parameter's value without percent-escapes; undefined when it has a character that must be decoded. */
 function plainBytes(url: string, from: number, to: number): Uint8Array | undefined {
   if (to - from > PLAIN_BYTES_MAX) return undefined;
   const bytes = new Uint8Array(to - from);

@@ -1,4 +1,4 @@
-// Filters, groups, aggregates and projects the records of a topic, within one request.
+// The query route: filters, groups, aggregates and projects the records of a topic, within one HTTP request.
 
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
@@ -11,7 +11,7 @@ import type { HttpServices } from "../services.ts";
 import { streamRequest, tooManyRows } from "../stream-request.ts";
 import { openSource } from "../stream-source.ts";
 
-/** The route of a query, as the OpenAPI document describes it. */
+/** The HTTP route that queries a topic, as the OpenAPI document describes it. */
 export const QUERY_DOC: RouteDoc = {
   method: "POST",
   path: "/broker/query",
@@ -29,7 +29,7 @@ export const QUERY_DOC: RouteDoc = {
   otherForms: ["application/x-ndjson"],
 };
 
-/** Prepares a query for the process that runs it. */
+/** Prepares a query over a topic for the child process that runs it. */
 export async function openQuery(
   services: HttpServices,
   call: Call,

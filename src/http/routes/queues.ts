@@ -1,4 +1,4 @@
-// The routes of work queues: groups that hand out the messages of a topic one by one.
+// The HTTP routes of work queues: consumer groups that lease the messages of a topic to workers one by one.
 
 import type { InferOutput } from "valibot";
 import type { QueueStatus } from "../../broker/mod.ts";
@@ -96,7 +96,7 @@ const REDRIVE: RouteDoc = {
   reply: RedriveReply,
 };
 
-/** The routes of work queues. */
+/** Creates the HTTP routes of work queues. */
 export const queueRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, SET, (call) =>
     withJson(services, call, QueueBody, (body) => set(services, call, body)),
@@ -171,7 +171,7 @@ const shownStatus = (status: QueueStatus) => ({
   trouble: status.trouble ?? null,
 });
 
-/** The reply for a group that is a work queue. Only the leader knows its message counts. */
+/** Describes a consumer group that is a work queue, as an HTTP reply. Only the leader knows the queue's message counts. */
 export function showQueue(
   services: HttpServices,
   { topic, group }: InferOutput<typeof GroupPath>,
@@ -245,13 +245,13 @@ async function lease(
   }
   const results = settled?.value.map((outcome, i) => ({ lease: settlements[i]?.lease, outcome }));
   const reply = new LeasedRecords(broker, topicId, results);
-  // Send no messages to a worker that has disconnected.
+  // Send no leased messages to a queue worker that has disconnected.
   const left = signal.aborted ? messages : await reply.add(messages);
   await release(services, topic, group, left);
   return reply.finish(services);
 }
 
-/** Releases the leases of messages that do not fit into the reply. */
+/** Releases the leases of work queue messages that do not fit into the reply to a lease request. */
 async function release(
   { broker, deadlines }: HttpServices,
   topic: string,
@@ -263,7 +263,7 @@ async function release(
     kind: "release" as const,
     lease: name,
   }));
-  // The result is ignored: if the release fails, the leases expire.
+  // Ignore the result of releasing the leases: if that fails, the leases expire anyway.
   await deadlines.bound(broker.queues.settle({ topic, group, settlements }));
 }
 

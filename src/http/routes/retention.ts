@@ -37,7 +37,7 @@ const RETENTION: RouteDoc = {
   reply: RetentionReply,
 };
 
-/** The retention routes. */
+/** Creates the HTTP routes that delete old records and set retention rules. */
 export const retentionRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, DELETE_BEFORE, (call) =>
     withJson(services, call, DeleteBeforeBody, async (body) => {
@@ -87,8 +87,8 @@ export const retentionRoutes = (services: HttpServices): readonly Route[] => [
 ];
 
 /**
- * Creates the topic if it does not exist, so that the rule applies from its first record on. @returns whether it was
- * created.
+ * Creates a topic if it does not exist, so that a retention rule applies from its first record on.
+ * @returns whether the topic was created.
  */
 async function ensureTopic(
   services: HttpServices,

@@ -1,4 +1,4 @@
-// The route for SQL statements over topics. A child process runs each statement; the node finds its tables.
+// The HTTP route for SQL statements over topics. A child process runs each statement; the node finds the topics that it reads.
 
 import { limits } from "../../config/mod.ts";
 import { parseJson } from "../../lib/json.ts";
@@ -27,10 +27,10 @@ const DOC: RouteDoc = {
   otherForms: ["application/x-ndjson", "text/csv"],
 };
 
-/** Share of a process's memory for tables: SQLite makes a copy of them, and needs memory for sorting. */
+/** Share of a query process's memory that SQL tables may take: SQLite makes a copy of them, and needs memory for sorting. */
 const TABLE_MEMORY_SHARE = 0.4;
 
-/** The SQL route. */
+/** Creates the HTTP route that runs SQL statements over topics. */
 export const sqlRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, DOC, (call) => {
     const parameters = checkQuery(SqlParameters, call.request.url);
@@ -47,7 +47,7 @@ export const sqlRoutes = (services: HttpServices): readonly Route[] => [
   }),
 ];
 
-/** The text of a statement never begins with a brace, and JSON always does. */
+/** Parses a request body that is either plain SQL or JSON. An SQL statement never begins with a brace, and the JSON always does. */
 const parseBody = (text: string): unknown =>
   /^\s*\{/.test(text) ? parseJson(text) : { sql: text };
 

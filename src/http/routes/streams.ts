@@ -1,4 +1,4 @@
-// The routes of queries and joins.
+// The HTTP routes that query a topic or join two topics.
 
 import type { GenericSchema } from "valibot";
 import { limits } from "../../config/mod.ts";
@@ -21,7 +21,7 @@ type Open<Body> = (
   form: ReplyForm,
 ) => Promise<Result<ProcessRequest, Refusal>>;
 
-/** The query and join routes. */
+/** Creates the HTTP routes that query a topic or join two topics. */
 export const streamRoutes = (services: HttpServices): readonly Route[] => [
   streamRoute(services, QUERY_DOC, QueryBody, openQuery),
   streamRoute(services, JOIN_DOC, JoinBody, openJoin),
@@ -45,7 +45,7 @@ const streamRoute = <Body>(
         isLinearizable: consistency === "linearizable",
         open: () => open(services, call, body, form),
       });
-    // Numbers in the body stay exact, like those in records.
+    // Parse the numbers in a query's request body with all their digits, like the numbers in records.
     return withJson(services, call, schema, answer, {
       parse: parseExactJson,
       bytesMax: limits.QUERY_BODY_BYTES_MAX,

@@ -1,4 +1,4 @@
-// The routes that stream records of one or of all partitions of a topic.
+// The HTTP routes for tails: streaming reads of one or all partitions of a topic.
 
 import type { InferOutput } from "valibot";
 import type { TopicView } from "../../broker/mod.ts";
@@ -65,7 +65,7 @@ const TOPIC: RouteDoc = {
   headers: [lastEventId("The last received id. The stream continues there.", { type: "string" })],
 };
 
-/** The tail routes. */
+/** Creates the HTTP routes for tails, which stream the records of a topic as they arrive. */
 export const tailRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, PARTITION, (call) => {
     const path = checkPath(PartitionPath, call.params);
@@ -88,7 +88,7 @@ const TYPES: Readonly<Record<TailForm, string>> = {
   raw: "application/octet-stream",
 };
 
-/** The path parameters of a tail. An undefined `partition` means all partitions. */
+/** The path parameters of a tail (streaming read). An undefined `partition` means all partitions. */
 interface Path {
   readonly topic: string;
   readonly partition: number | undefined;
@@ -98,12 +98,12 @@ type Query = InferOutput<typeof TailQuery> & {
   readonly offsets?: ReadonlyMap<number, number> | undefined;
 };
 
-/** The offsets at which a client wants its tail to start. */
+/** The offsets at which a client wants its tail (streaming read) to start. */
 interface Wanted {
   readonly path: Path;
-  /** The first requested offset of a partition; negative: the first readable one; undefined: only future records. */
+  /** The offset at which a client wants to start in a partition; negative: the first readable record; undefined: only future records. */
   readonly offsetOf: (partition: number) => number | undefined;
-  /** Whether the offsets follow the last record that the client received before it reconnected. */
+  /** Whether the start offsets come from a reconnect, and so follow the last record that the client has received. */
   readonly isResumed: boolean;
 }
 
@@ -143,8 +143,9 @@ async function tail(
 }
 
 /**
- * Finds where a tail starts. If a client resumes past the end, the topic may have been deleted and created again: then the
- * client gets the new topic from its start. But this node may also lag, so it first confirms that it is up to date.
+ * Finds the offsets at which a tail (streaming read) starts. If a client resumes past the end, the topic may have been
+ * deleted and created again: then the client gets the new topic from its start. But this node may also lag, so it first
+ * confirms that it is up to date.
  */
 async function startOf(
   services: HttpServices,
@@ -175,7 +176,7 @@ async function wantedOf(
   const { offset, offsets } = query;
   const asked: Wanted = {
     path,
-    // In a tail of a whole topic, offset 0 means the first readable record of each partition.
+    // In a tail (streaming read) of a whole topic, offset 0 means the first readable record of each partition.
     offsetOf: (at) =>
       offsets?.get(at) ?? (path.partition === undefined && offset === 0 ? -1 : offset),
     isResumed: false,
@@ -192,8 +193,8 @@ async function wantedOf(
 }
 
 /**
- * The next offsets after the event in `Last-Event-ID`. -1: the topic was deleted, and the client starts with the next one. An
- * empty header counts as missing.
+ * The offsets at which a stream resumes after the event in `Last-Event-ID`. The id -1 means that the topic was deleted:
+ * the client reads the recreated topic from its start. An empty header counts as missing.
  */
 function lastOffsets(
   { headers }: Request,
@@ -213,7 +214,7 @@ function lastOffsets(
     : succeed((at) => offsets.get(at) ?? 0);
 }
 
-/** Checks the requested start offsets of a tail against the offset range of each partition. */
+/** Checks the requested start offsets of a tail (streaming read) against the offset range of each partition. */
 function findStart(
   services: HttpServices,
   call: Call,

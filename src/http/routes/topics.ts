@@ -75,7 +75,7 @@ const DELETE: RouteDoc = {
   reply: DeleteTopicReply,
 };
 
-/** The topic routes. */
+/** Creates the HTTP routes that create, list and delete topics. */
 export const topicRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, CREATE, (call) =>
     withJson(services, call, CreateTopicBody, async (body) => {
@@ -137,7 +137,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
   }),
 ];
 
-/** Describes topics one by one, so that other requests can run in between. Ends early when the reply becomes large. */
+/** Builds the topic listing one topic at a time, so that other requests can run in between. Ends early when the reply becomes large. */
 async function listTopics(
   services: HttpServices,
   names: readonly string[],
@@ -151,7 +151,7 @@ async function listTopics(
     if (shown.length === limit || chars > limits.TOPIC_LIST_CHARS_MAX) break;
     looked += 1;
     const text = await reading.run(() => {
-      // The topic may have been deleted since the list of names was created.
+      // The topic may have been deleted since the listing collected the topic names.
       const topic = broker.topic(name);
       return topic && `${describe(broker, topic)}}`;
     });

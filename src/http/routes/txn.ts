@@ -1,4 +1,4 @@
-// The route for transactions.
+// The HTTP route for transactions, which change records, keys and offsets atomically.
 
 import type * as v from "valibot";
 import { limits } from "../../config/mod.ts";
@@ -42,12 +42,12 @@ const DOC: RouteDoc = {
   reply: TransactionReply,
 };
 
-/** The transaction route. */
+/** Creates the HTTP route for transactions. */
 export const transactionRoutes = (services: HttpServices): readonly Route[] => [
   writeRoute(services, DOC, new Transactor(services)),
 ];
 
-/** Handles the body of a transaction. */
+/** Handles a transaction request once its HTTP body has arrived. */
 class Transactor implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName = "Request body";
@@ -58,7 +58,7 @@ class Transactor implements WriteHandler {
     this.bodyBytesMax = services.config.bodyBytesMax;
   }
 
-  /** Topics and namespaces are in the body, so `take` checks the token against them. */
+  /** Checks nothing: a transaction names its topics and namespaces in the body, so `take` checks the token against them. */
   refusalOf(): undefined {
     return undefined;
   }
@@ -67,7 +67,7 @@ class Transactor implements WriteHandler {
     const { broker, config, stats, waiters } = this.#services;
     const query = checkQuery(TransactionQuery, request.url);
     if (!query.ok) return query.error;
-    // Numbers in values keep all of their digits.
+    // Parse the transaction so that numbers in its JSON values keep all of their digits.
     const read = checkJson(TransactionBody, body, parseExactJson);
     if (!read.ok) return read.error;
     const { ack, timing = false, timeout_ms: timeoutMs } = query.value;
@@ -116,7 +116,7 @@ class Transactor implements WriteHandler {
 const failedPart = (refusal: Refusal, part: string, at: number): Result<never, Refusal> =>
   fail({ ...refusal, fields: { ...refusal.fields, failed: { [part]: at } } });
 
-/** Builds a transaction from a body that fits the schema. */
+/** Builds the broker's `Transaction` from a validated request body. */
 function transactionOf(
   body: v.InferOutput<typeof TransactionBody>,
   ack: Transaction["ack"],
@@ -206,7 +206,7 @@ const LONG_KEY = refuse(
   `A record key must have at most ${limits.KEY_BYTES_MAX} bytes`,
 );
 
-/** The bytes of a JSON value or of base64; undefined when neither or both are given, or the base64 is invalid. */
+/** The bytes of a value that a transaction gives as JSON or as base64; undefined when neither or both are given, or the base64 is invalid. */
 function contentOf(value: unknown, base64: string | undefined): Uint8Array | undefined {
   if ((value === undefined) === (base64 === undefined)) return undefined;
   if (value === undefined) return fromBase64(base64) ?? undefined;

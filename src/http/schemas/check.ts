@@ -7,11 +7,11 @@ import { strayMember } from "./unknown-members.ts";
 
 const SHOWN_CHARS_MAX = 64;
 
-/** A value as JSON. Some bodies contain bigints for integers beyond 2^53, which `JSON.stringify` cannot convert. */
+/** Formats a value as JSON for an error message. Bigints (integers beyond 2^53) become strings, since `JSON.stringify` refuses them. */
 const asJson = (input: unknown): string | undefined =>
   JSON.stringify(input, (_, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
 
-/** A value for an error message. A number beyond 2^53 has lost its exact value and is not shown. */
+/** Formats an invalid value for an error message. A number beyond 2^53 has lost its exact value and is not shown. */
 function shown(input: unknown): string {
   if (input === "") return "empty";
   if (typeof input === "bigint") return `${input}`;
@@ -24,7 +24,7 @@ function shown(input: unknown): string {
 const nameOf = (issue: v.BaseIssue<unknown>): string =>
   issue.path?.map((item) => String(item.key)).join(".") ?? "body";
 
-/** The refusal of a parameter. `rule` continues a sentence that begins with "it". */
+/** The refusal of an invalid request parameter. `rule` continues a sentence that begins with "it". */
 export const invalidParameter = (name: string, value: unknown, rule: string): Refusal =>
   refuse("invalid_parameter", `Parameter ${name} is ${shown(value)}: it ${rule}`, {
     parameter: name,
@@ -33,7 +33,7 @@ export const invalidParameter = (name: string, value: unknown, rule: string): Re
 const TOPIC_NAMES = new Set(["topic", "name", "source.topic", "left.topic", "right.topic"]);
 const SOURCE_NAMES = new Set(["source", "left", "right"]);
 
-/** Whether the issue is a missing value. An empty topic name counts as missing. */
+/** Whether a Valibot validation issue is about a missing value. An empty topic name counts as missing. */
 const isMissing = (issue: v.BaseIssue<unknown>): boolean =>
   issue.input === undefined || (issue.input === "" && TOPIC_NAMES.has(nameOf(issue)));
 
@@ -54,7 +54,7 @@ function refusalOf(issues: readonly v.BaseIssue<unknown>[]): Refusal {
   return invalidParameter(nameOf(issue), issue.input, issue.message);
 }
 
-/** The rule of a schema without a message of its own. It continues a sentence that begins with "it". */
+/** The violated rule in words, for a schema without its own error message. The text continues a sentence that begins with "it". */
 function ruleOf({ expected }: v.BaseIssue<unknown>): string {
   if (expected === "Object") return "must be an object";
   if (expected === "Array") return "must be a list";
@@ -70,10 +70,10 @@ export function check<Out>(
   return parsed.success ? succeed(parsed.output) : fail(refusalOf(parsed.issues));
 }
 
-/** A schema of an object whose entries are parameters. */
+/** A schema of an object whose entries are the URL parameters of a route. */
 export type ParameterSchema = v.ObjectSchema<v.ObjectEntries, undefined>;
 
-/** Reads the raw values of the parameters in `schema`. Unknown and empty parameters are ignored. */
+/** Reads the undecoded values of the query parameters that `schema` defines. Unknown and empty parameters are ignored. */
 function rawQuery(url: string, schema: ParameterSchema): Result<Record<string, string>, Refusal> {
   const values: Record<string, string> = {};
   const start = url.indexOf("?");
@@ -91,7 +91,7 @@ function rawQuery(url: string, schema: ParameterSchema): Result<Record<string, s
   return succeed(values);
 }
 
-/** Checks the query of a URL. */
+/** Validates the query parameters of a request URL against a schema. */
 export function checkQuery<Schema extends ParameterSchema>(
   schema: Schema,
   url: string,
@@ -100,7 +100,7 @@ export function checkQuery<Schema extends ParameterSchema>(
   return raw.ok ? check(schema as v.GenericSchema<unknown, v.InferOutput<Schema>>, raw.value) : raw;
 }
 
-/** Checks the parameters of a path. */
+/** Validates the path parameters of a request against a schema. */
 export function checkPath<Schema extends ParameterSchema>(
   schema: Schema,
   params: Readonly<Record<string, string>>,
@@ -108,7 +108,10 @@ export function checkPath<Schema extends ParameterSchema>(
   return check(schema as v.GenericSchema<unknown, v.InferOutput<Schema>>, params);
 }
 
-/** Checks a JSON body and ignores its content type. Refuses unknown members. @param parse Parses the text; throws when it is not JSON. */
+/**
+ * Validates a JSON request body against a schema, whatever its content type. Refuses unknown members.
+ * @param parse Parses the body's text; throws when it is not JSON.
+ */
 export function checkJson<Out>(
   schema: v.GenericSchema<unknown, Out>,
   bytes: Uint8Array,

@@ -1,5 +1,5 @@
-// An example for the JSON body of each route, by the id of its operation. Swagger UI fills them in, so they must work as they
-// are, and must not create unwanted data.
+// An example JSON request body for each route, by OpenAPI operation id. Swagger UI prefills its forms with the examples,
+// so they must work as they are, and must not create unwanted data.
 
 const ORDERS = { topic: "orders", limit: "all" };
 

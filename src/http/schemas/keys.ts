@@ -1,4 +1,4 @@
-// The schemas of requests for keys and of transactions, in the format of the HTTP API.
+// The schemas of key-value requests and of transactions, in the format of the HTTP API.
 
 import * as v from "valibot";
 import { limits } from "../../config/mod.ts";
@@ -23,18 +23,18 @@ import { CommitBody } from "./requests.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 
-/** A namespace in the path. */
+/** Path parameters of routes for a key-value namespace. */
 export const NamespacePath = v.object({
   namespace: labelInPath("Name of the namespace.", "jobs"),
 });
 
-/** A namespace and a key in the path. */
+/** Path parameters of routes for one key of the key-value store: namespace and key. */
 export const KeyPath = v.object({
   namespace: labelInPath("Name of the namespace.", "jobs"),
   key: keyInPath("The key: 1 to 1024 bytes of UTF-8, percent-encoded. It may contain `/`.", "17"),
 });
 
-/** URL parameters of a put. */
+/** URL parameters of a put in the key-value store. */
 export const PutKeyQuery = v.object({
   cas: integer(
     0,
@@ -68,13 +68,13 @@ export const PutKeyQuery = v.object({
 
 const { ttl_ms: _, renew: __, ...deleteEntries } = PutKeyQuery.entries;
 
-/** URL parameters of the deletion of one key. */
+/** URL parameters of the deletion of one key from the key-value store. */
 export const DeleteKeyQuery = v.object({
   ...deleteEntries,
   cas: integer(0, SAFE_MAX, "Delete only if the key has this `cas`."),
 });
 
-/** URL parameters of the deletion of many keys. */
+/** URL parameters of a bulk deletion from the key-value store. */
 export const DeleteKeysQuery = v.object({
   prefix: bytes(1, KV_KEY_BYTES_MAX, "Delete only keys with this prefix."),
   all: flag("`1`: delete all keys of the namespace."),
@@ -83,10 +83,10 @@ export const DeleteKeysQuery = v.object({
   ack: PutKeyQuery.entries.ack,
 });
 
-/** URL parameters of a read of a key. */
+/** URL parameters of a read of one key from the key-value store. */
 export const GetKeyQuery = v.object(consistency);
 
-/** URL parameters of a list or a watch of keys. */
+/** URL parameters of a request that lists or watches the keys of a key-value namespace. */
 export const ListKeysQuery = v.object({
   prefix: bytes(0, KV_KEY_BYTES_MAX, "Only keys with this prefix."),
   after: bytes(
@@ -138,7 +138,7 @@ export const TransactionQuery = v.object({
   ack: PutKeyQuery.entries.ack,
 });
 
-/** Body of a transaction. */
+/** Schema of the JSON body of a transaction request. */
 export const TransactionBody = v.object({
   idempotency_key: v.optional(
     shortTextInBody(

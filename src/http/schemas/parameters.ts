@@ -8,13 +8,13 @@ import { limits } from "../../config/mod.ts";
 import { DURATION_RULE, durationMs } from "../../lib/duration.ts";
 import { isLabel, LABEL_RULE } from "../../topics/mod.ts";
 
-/** The form of a parameter in the OpenAPI document. */
+/** The description of a URL parameter in the OpenAPI document. */
 export interface ParameterFacts {
   readonly schema: Readonly<Record<string, unknown>>;
   readonly example?: string | number;
 }
 
-/** A parameter: parses the raw text of the URL into a value. */
+/** The schema of a URL parameter, which parses its raw text into a value. */
 export type Parameter<Out> = v.GenericSchema<string | undefined, Out>;
 
 const SEARCH_CHARS_MAX = 200;
@@ -104,7 +104,7 @@ const integerOf = (minimum: number, maximum: number) => {
   return v.pipe(
     decoded(message),
     v.regex(/^-?\d+$/, message),
-    // Adding 0 turns -0 into 0.
+    // Adding 0 turns a parsed -0 into 0.
     v.transform((text) => Number(text) + 0),
     v.safeInteger(message),
     v.minValue(minimum, message),
@@ -116,7 +116,7 @@ const integerOf = (minimum: number, maximum: number) => {
 const leftOutAs = (none: number) =>
   v.transform((value: number) => (value === none ? undefined : value));
 
-/** A whole number from `minimum` to `maximum`. Other values are refused, not rounded or clamped. */
+/** A URL parameter with a whole number from `minimum` to `maximum`. Other values are refused, not rounded or clamped. */
 export const integer = (
   minimum: number,
   maximum: number,
@@ -126,13 +126,13 @@ export const integer = (
     schema: { type: "integer", minimum, maximum },
   });
 
-/** A partition in the query of a write; -1 means the same as no value. */
+/** A query parameter with the partition number of a write; -1 means the same as no value. */
 export const partitionInQuery = (description: string): Parameter<number | undefined> =>
   optional(v.pipe(integerOf(-1, Number.MAX_SAFE_INTEGER), leftOutAs(-1)), description, {
     schema: { type: "integer", minimum: -1 },
   });
 
-/** The maximum size of a reply: 0 means the same as no value, and larger values are reduced to `maximum`. */
+/** A URL parameter that limits the size of a reply: 0 means the same as no value, and larger values are reduced to `maximum`. */
 export const atMost = (maximum: number, description: string): Parameter<number | undefined> => {
   const message = "must be a whole number from 0";
   const size = v.pipe(
@@ -144,20 +144,20 @@ export const atMost = (maximum: number, description: string): Parameter<number |
   return optional(size, description, { schema: { type: "integer", minimum: 0 } });
 };
 
-/** A timeout for a read in milliseconds, up to `maximum`; 0 means the same as no value. */
+/** A URL parameter with the timeout of a read in milliseconds, up to `maximum`; 0 means the same as no value. */
 export const readTimeout = (maximum: number, description: string): Parameter<number | undefined> =>
   optional(v.pipe(integerOf(0, maximum), leftOutAs(0)), description, {
     schema: { type: "integer", minimum: 0, maximum },
   });
 
-/** A partition in the path. */
+/** Schema of a partition number in the URL path. */
 export const partitionInPath = (): v.GenericSchema<string, number> =>
   required(integerOf(0, Number.MAX_SAFE_INTEGER), "Number of the partition, from 0.", {
     schema: { type: "integer", minimum: 0 },
     example: 0,
   });
 
-/** A parameter whose text `parse` reads; `parse` returns undefined for invalid text. */
+/** A URL parameter with a custom parser; `parse` returns undefined for invalid text. */
 const parsed = <Out>(
   parse: (text: string) => Out | undefined,
   rule: string,
@@ -176,13 +176,13 @@ const parsed = <Out>(
   });
 };
 
-/** A duration in milliseconds, written like `15m`. */
+/** A URL parameter with a duration like `15m`, parsed into milliseconds. */
 export const duration = (description: string): Parameter<number | undefined> =>
   parsed(durationMs, DURATION_RULE, description, "15m");
 
 const OFFSETS_RULE = "must be pairs of partition and offset, like 0:5,3:1";
 
-/** The offsets in a text like `0:5,3:1`, by partition; undefined when it has another form. */
+/** Parses a text like `0:5,3:1` into offsets by partition; undefined when the text is malformed. */
 export function offsetsIn(text: string): ReadonlyMap<number, number> | undefined {
   const pairs = text.split(",");
   if (!pairs.every((pair) => /^\d{1,3}:\d{1,15}$/.test(pair))) return undefined;
@@ -195,13 +195,13 @@ export function offsetsIn(text: string): ReadonlyMap<number, number> | undefined
   return offsets.size === pairs.length ? offsets : undefined;
 }
 
-/** Offsets by partition, written like `0:5,3:1`. */
+/** A URL parameter with offsets by partition, written like `0:5,3:1`. */
 export const offsetsByPartition = (
   description: string,
 ): Parameter<ReadonlyMap<number, number> | undefined> =>
   parsed(offsetsIn, OFFSETS_RULE, description, "0:5,3:1");
 
-/** A pagination cursor: the `next_after` of the previous page. */
+/** A URL parameter with a pagination cursor: the `next_after` of the previous page. */
 export const pageMark = (description: string): Parameter<string | undefined> =>
   parsed(
     (text) => (text.includes("/") ? text : undefined),
@@ -210,7 +210,7 @@ export const pageMark = (description: string): Parameter<string | undefined> =>
     "orders/g1",
   );
 
-/** A parameter that is a batch id or the word `start`. */
+/** A URL parameter that is a batch id (log index) or the word `start`. */
 export const batchOrStart = (description: string): Parameter<number | "start" | undefined> =>
   parsed(
     (text) => (text === "start" ? text : /^\d{1,15}$/.test(text) ? Number(text) : undefined),
@@ -219,7 +219,7 @@ export const batchOrStart = (description: string): Parameter<number | "start" | 
     "start",
   );
 
-/** A token in the URL of a stream. `route.ts` reads it. */
+/** The URL parameter with a short-lived token, for event streams. `route.ts` reads the token. */
 export const tokenInUrl = (): Parameter<string | undefined> =>
   optional(
     v.string(),
@@ -227,7 +227,7 @@ export const tokenInUrl = (): Parameter<string | undefined> =>
     { schema: { type: "string" } },
   );
 
-/** A parameter with search terms. */
+/** A URL parameter with search terms. */
 export const searchWords = (description: string): Parameter<string | undefined> => {
   const message = `must have at most ${SEARCH_CHARS_MAX} characters, percent-encoded`;
   return optional(v.pipe(decoded(message), v.maxLength(SEARCH_CHARS_MAX, message)), description, {
@@ -235,7 +235,7 @@ export const searchWords = (description: string): Parameter<string | undefined> 
   });
 };
 
-/** A parameter that must be one of a fixed list of words. */
+/** A URL parameter that must be one of a fixed list of words. */
 export const word = <const Word extends string>(
   words: readonly Word[],
   description: string,
@@ -246,7 +246,7 @@ export const word = <const Word extends string>(
   });
 };
 
-/** A boolean parameter: `1` enables an option; `0` means the same as no value. */
+/** A boolean URL parameter: `1` enables an option; `0` means the same as no value. */
 export const flag = (description: string): Parameter<boolean | undefined> =>
   optional(
     v.pipe(
@@ -258,7 +258,7 @@ export const flag = (description: string): Parameter<boolean | undefined> =>
     { schema: { type: "string", enum: ["0", "1"] } },
   );
 
-/** A parameter with arbitrary bytes, percent-encoded where necessary. */
+/** A URL parameter with arbitrary bytes, percent-encoded where necessary. */
 export const bytes = (
   minimum: number,
   maximum: number,
@@ -294,7 +294,7 @@ export const nameInPath = (description: string, example: string): v.GenericSchem
     example,
   });
 
-/** The name of a group or a namespace in the path, percent-encoded where necessary. */
+/** Schema of the name of a consumer group or a key-value namespace in the URL path, percent-encoded where necessary. */
 export const labelInPath = (
   description: string,
   example: string,
@@ -304,21 +304,21 @@ export const labelInPath = (
     example,
   });
 
-/** The name of a group in the query. */
+/** Schema of a consumer group's name in the query string. */
 export const labelInQuery = (description: string): Parameter<string | undefined> =>
   optional(v.pipe(decoded(LABEL_RULE), v.check(isLabel, LABEL_RULE)), description, {
     schema: LABEL_SCHEMA,
   });
 
-/** The name of a group in a JSON body. */
+/** Schema of a consumer group's name in a JSON body. */
 export const labelInBody = (description: string) =>
   v.pipe(v.string(LABEL_RULE), v.check(isLabel, LABEL_RULE), v.description(description));
 
 const LABEL_SCHEMA = { type: "string", minLength: 1, maxLength: limits.NAME_CHARS_MAX };
 
 /**
- * A key in the path. Routes parse it from the raw URL, because the decoded path no longer shows which characters were
- * escaped.
+ * Schema of a key-value key in the URL path. Routes parse the key from the raw URL, because the decoded path no longer
+ * shows which characters were escaped.
  */
 export const keyInPath = (description: string, example: string): v.GenericSchema<string, string> =>
   required(v.string(), description, { schema: { type: "string", minLength: 1 }, example });
@@ -338,7 +338,7 @@ export const nameInBody = (description: string) =>
     v.description(description),
   );
 
-/** A whole number in a JSON body. */
+/** Schema of a whole number from `minimum` to `maximum` in a JSON body. */
 export const integerInBody = (minimum: number, maximum: number, description: string) => {
   const message = `must be a whole number from ${minimum} to ${maximum}`;
   return v.pipe(
@@ -350,13 +350,13 @@ export const integerInBody = (minimum: number, maximum: number, description: str
   );
 };
 
-/** An optional partition in a JSON body; -1 means the same as no value. */
+/** Schema of an optional partition number in a JSON body; -1 means the same as no value. */
 export const partitionInBody = (description: string) => {
   const partition = v.pipe(integerInBody(-1, Number.MAX_SAFE_INTEGER, description), leftOutAs(-1));
   return v.optional(partition);
 };
 
-/** A maximum size in a JSON body: 0 means the same as no value, and larger values are reduced to `maximum`. */
+/** Schema of a limit in a JSON body: 0 means the same as no value, and larger values are reduced to `maximum`. */
 export const atMostInBody = (maximum: number, description: string) =>
   v.pipe(
     integerInBody(0, Number.MAX_SAFE_INTEGER, description),
@@ -379,7 +379,7 @@ export function splitHostPort(
 
 const HOST_PORT_RULE = "must be host:port, with IPv6 in brackets and a port from 1 to 65535";
 
-/** An address of a node in a JSON body. */
+/** Schema of a node's `host:port` address in a JSON body. */
 export const hostPortInBody = (description: string) =>
   v.pipe(
     v.string(HOST_PORT_RULE),
@@ -394,13 +394,13 @@ export function baseUrl(text: string): string | undefined {
   if (!text.includes("://")) return splitHostPort(text) && `http://${text}`;
   const url = URL.parse(text);
   if (url === null || !/^https?:$/.test(url.protocol) || url.hostname === "") return undefined;
-  // Paths are appended to the base URL, so it must not have a path, a query or credentials.
+  // Request paths are appended to a node's base URL, so the URL must not have a path, a query or credentials.
   return url.href === `${url.origin}/` ? url.origin : undefined;
 }
 
 const BASE_URL_RULE = "must be http://host:port or https://host:port, without a path";
 
-/** The base URL of an HTTP address in a JSON body. */
+/** Schema of the base URL of a node's HTTP API in a JSON body. */
 export const baseUrlInBody = (description: string) =>
   v.pipe(
     v.string(BASE_URL_RULE),
@@ -409,7 +409,7 @@ export const baseUrlInBody = (description: string) =>
     v.description(description),
   );
 
-/** Parameters of reads that are linearizable unless the request says otherwise. */
+/** URL parameters for the consistency of a read. The read is linearizable unless the request says otherwise. */
 export const consistency = {
   consistency: word(
     ["linearizable", "local"],

@@ -1,4 +1,4 @@
-// The bodies and replies of work queues.
+// The schemas of the HTTP request bodies and replies of work queues.
 
 import * as v from "valibot";
 import { limits } from "../../config/mod.ts";
@@ -68,7 +68,7 @@ const place = {
   group: labelInBody("Name of the group."),
 };
 
-/** Body of a worker's request for messages. */
+/** Body of a worker's request to lease messages from a work queue. */
 export const LeaseBody = v.object({
   ...place,
   limit: v.optional(
@@ -150,7 +150,7 @@ export const RedriveBody = v.object({
   ),
 });
 
-/** URL parameters of the list of unsettled messages. */
+/** URL parameters of the request that lists a work queue's unsettled messages. */
 export const LeasesQuery = v.object({
   state: word(
     ["leased", "delayed"],
@@ -205,7 +205,7 @@ const results = v.array(
   }),
 );
 
-/** Reply with leased messages. */
+/** Reply with the messages that a work queue has leased to a worker. */
 export const LeaseReply = v.strictObject({
   ok: yes,
   results: v.optional(v.pipe(results, v.description("The outcomes of `ack`."))),
@@ -231,7 +231,7 @@ export const SettleReply = v.strictObject({
   synced: yes,
 });
 
-/** Reply that lists the leased and waiting messages of a queue. */
+/** Reply that lists the leased and waiting messages of a work queue. */
 export const LeasesReply = v.strictObject({
   ok: yes,
   messages: v.array(

@@ -6,10 +6,10 @@ import { ERROR_CODES } from "../../model/errors.ts";
 
 /** Schema of a non-negative integer. */
 export const count = v.pipe(v.number(), v.integer(), v.minValue(0));
-/** Every successful reply has `ok: true`. */
+/** Schema of the field `ok: true`, which every successful reply has. */
 export const yes = v.literal(true);
 
-/** The reply for every error. More fields may follow. */
+/** Schema of every error reply of the HTTP API. Specific errors may add more fields. */
 export const ErrorReply = v.looseObject({
   ok: v.literal(false),
   error: v.pipe(v.picklist(ERROR_CODES), v.description("What is wrong.")),
@@ -94,10 +94,10 @@ const keyFate = {
   sync_wait_us: v.optional(count),
 };
 
-/** Reply to a put of a key. */
+/** Reply to a put in the key-value store. */
 export const PutKeyReply = v.strictObject({ ok: yes, cas: count, ...keyFate });
 
-/** Reply to the deletion of a key. */
+/** Reply to the deletion of one key from the key-value store. */
 export const DeleteKeyReply = v.strictObject({
   ...v.partial(v.object(keyFate)).entries,
   ok: yes,
@@ -107,7 +107,7 @@ export const DeleteKeyReply = v.strictObject({
   ),
 });
 
-/** Reply to the deletion of many keys. */
+/** Reply to a bulk deletion from the key-value store. */
 export const DeleteKeysReply = v.strictObject({
   ...v.omit(v.object(keyFate), ["sealed", "durable", "mode", "duplicate"]).entries,
   ok: yes,
@@ -115,19 +115,19 @@ export const DeleteKeysReply = v.strictObject({
   truncated: v.pipe(v.boolean(), v.description("`true`: more keys remain. Repeat the request.")),
 });
 
-/** Reply to a read of a key. */
+/** Reply to a read of one key from the key-value store. */
 export const GetKeyReply = v.strictObject({
   value: v.pipe(v.string(), v.description("The value as base64.")),
   cas: count,
 });
 
-/** Reply with the metadata of a key. */
+/** Reply with the metadata of a key in the key-value store. */
 export const KeyMetaReply = v.strictObject({
   cas: count,
   ttl_ms: v.pipe(count, v.description("Milliseconds until the key expires; 0: never.")),
 });
 
-/** Reply to a transaction. */
+/** Schema of the HTTP reply to a transaction. */
 export const TransactionReply = v.strictObject({
   ok: yes,
   batch_id: count,
@@ -148,7 +148,7 @@ export const TransactionReply = v.strictObject({
   sync_wait_us: v.optional(count),
 });
 
-/** Reply with a list of keys. */
+/** Reply that lists keys of a key-value namespace. */
 export const ListKeysReply = v.strictObject({
   ok: yes,
   keys: v.array(
@@ -181,7 +181,7 @@ export const ProduceBatchReply = v.strictObject({
   ...fate,
 });
 
-/** A consumed record. */
+/** Schema of one record in the reply to a consume request. */
 export const RecordReply = v.strictObject({
   offset: count,
   partition: count,
@@ -193,7 +193,7 @@ export const RecordReply = v.strictObject({
   headers: v.optional(v.record(v.string(), v.string())),
 });
 
-/** Reply to a consume request. */
+/** Reply to a consume request for one partition. */
 export const ConsumeReply = v.strictObject({
   messages: v.array(RecordReply),
   count,
@@ -261,7 +261,7 @@ const topicEntries = {
   ),
 };
 
-/** Reply with the groups of a topic. */
+/** Reply that lists the consumer groups of a topic. */
 export const GroupListReply = v.strictObject({
   ok: yes,
   groups: GroupPlaces,
@@ -296,10 +296,10 @@ const groupEntries = {
 /** Schema of a consumer group in a reply. */
 export const GroupFacts = v.strictObject(groupEntries);
 
-/** Reply with one group. */
+/** Reply that describes one consumer group. */
 export const GroupReply = v.strictObject({ ok: yes, ...groupEntries });
 
-/** A work queue in the list of groups. */
+/** Schema of a work queue in the listing of consumer groups. */
 const QueueFacts = v.strictObject({
   topic: v.string(),
   group: v.string(),
@@ -307,7 +307,7 @@ const QueueFacts = v.strictObject({
   lag: v.pipe(count, v.description("Number of messages that are not settled.")),
 });
 
-/** Reply with the groups of all topics. */
+/** Reply that lists the consumer groups of all topics. */
 export const AllGroupsReply = v.strictObject({
   ok: yes,
   groups: v.array(v.union([GroupFacts, QueueFacts])),
@@ -317,7 +317,7 @@ export const AllGroupsReply = v.strictObject({
   ),
 });
 
-/** Reply to the reset of a group. */
+/** Reply to the offset reset of a consumer group. */
 export const ResetGroupReply = v.strictObject({
   ok: yes,
   dry_run: v.optional(v.pipe(yes, v.description("Nothing was changed."))),
@@ -333,13 +333,13 @@ export const ResetGroupReply = v.strictObject({
   ),
 });
 
-/** Reply to the deletion of a group. */
+/** Reply to the deletion of a consumer group. */
 export const DeleteGroupReply = v.strictObject({ ok: yes, deleted: yes });
 
 /** Schema of a topic in a reply. */
 export const TopicFacts = v.strictObject(topicEntries);
 
-/** Reply with one topic. */
+/** Reply that describes one topic. */
 export const TopicReply = v.strictObject({ ok: yes, ...topicEntries });
 
 /** Reply with a list of topics. */
@@ -355,7 +355,7 @@ export const DeleteTopicReply = v.strictObject({ ok: yes, deleted: yes, deleted_
 /** Reply of the health check. */
 export const OkReply = v.strictObject({ ok: yes });
 
-/** Reply to the commit of an offset. */
+/** Reply to a consumer group's offset commit. */
 export const CommitReply = v.strictObject({
   ok: yes,
   ignored: v.optional(
@@ -408,13 +408,13 @@ export const ReadyReply = v.strictObject({
   see: v.optional(v.string()),
 });
 
-/** Reply with the sync status. */
+/** Reply of `/admin/sealed/status`, with the id of the last batch that was synced to disk. */
 export const SealedStatusReply = v.strictObject({ ok: yes, last_synced_batch_id: count });
 
 /** Reply to a manual run of retention. */
 export const CollectReply = v.strictObject({ ok: yes, sealed_bytes_after: count });
 
-/** Reply with the state hash. */
+/** Reply with the hash of a node's applied state, by which nodes can be compared. */
 export const StateHashReply = v.strictObject({
   ok: yes,
   applied_index: count,
@@ -491,10 +491,10 @@ export const MembershipReply = v.strictObject({
 
 const changed = { ok: yes, index: count, node_id: v.string() };
 
-/** Reply to adding or promoting a node. */
+/** Reply to adding a node to the cluster, or to promoting a learner to a voter. */
 export const AddedReply = v.strictObject({ ...changed, role: v.picklist(["learner", "voter"]) });
 
-/** Reply to the removal of a node. */
+/** Reply to the removal of a node from the cluster. */
 export const RemovedReply = v.strictObject({ ...changed, removed: yes });
 
 /** Reply to a leadership transfer. */

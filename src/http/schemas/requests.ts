@@ -31,23 +31,23 @@ import {
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 
-/** A topic in the path. */
+/** Path parameters of routes for one topic. */
 export const TopicPath = v.object({ topic: nameInPath("Name of the topic.", "orders") });
 
-/** A topic and a partition in the path. */
+/** Path parameters of routes for one partition of a topic. */
 export const PartitionPath = v.object({
   topic: nameInPath("Name of the topic.", "orders"),
   partition: partitionInPath(),
 });
 
-/** A topic, a group and a partition in the path. */
+/** Path parameters of a consume request: topic, consumer group and partition. */
 export const ConsumePath = v.object({
   topic: nameInPath("Name of the topic.", "orders"),
   group: labelInPath("Name of the consumer group.", "g1"),
   partition: partitionInPath(),
 });
 
-/** A topic and one of its groups in the path. */
+/** Path parameters of routes for one consumer group of a topic. */
 export const GroupPath = v.object({
   topic: nameInPath("Name of the topic.", "orders"),
   group: labelInPath("Name of the consumer group.", "g1"),
@@ -179,7 +179,7 @@ const tailed = {
   ),
 };
 
-/** URL parameters of a tail of one partition. */
+/** URL parameters of a tail (streaming read) of one partition. */
 export const TailQuery = v.object({
   offset: integer(
     -SAFE_MAX,
@@ -189,7 +189,7 @@ export const TailQuery = v.object({
   ...tailed,
 });
 
-/** URL parameters of a tail of all partitions. */
+/** URL parameters of a tail (streaming read) of all partitions of a topic. */
 export const TailTopicQuery = v.object({
   offsets: offsetsByPartition(
     "First offsets by partition. Default: only future records. `Last-Event-ID` overrides it.",
@@ -202,7 +202,7 @@ export const TailTopicQuery = v.object({
   ...tailed,
 });
 
-/** URL parameters of the topic list. */
+/** URL parameters of the request that lists topics. */
 export const TopicListQuery = v.object({
   limit: atMost(
     limits.TOPIC_LIST_MAX,
@@ -211,7 +211,7 @@ export const TopicListQuery = v.object({
   after: nameInQuery("Start after this name."),
 });
 
-/** URL parameters of the group list. */
+/** URL parameters of the request that lists a topic's consumer groups. */
 export const GroupListQuery = v.object({
   limit: atMost(
     limits.GROUP_LIST_MAX,
@@ -229,12 +229,12 @@ const RetentionRules = v.object({
   ),
 });
 
-/** URL parameters of topic creation. */
+/** URL parameters of a request that creates a topic. */
 export const CreateTopicQuery = v.object({
   strict: flag("`1` refuses the request when the topic exists with other settings."),
 });
 
-/** Body of topic creation. */
+/** Body of a request that creates a topic. */
 export const CreateTopicBody = v.object({
   name: nameInBody("Name of the topic."),
   partitions: v.optional(
@@ -278,15 +278,15 @@ export const CommitOffsetsBody = v.object({
   ),
 });
 
-/** Body of a commit for one or several partitions, as the OpenAPI document shows it. */
+/** Body of an offset commit for one or several partitions, as the OpenAPI document shows it. */
 export const AnyCommitBody = v.union([CommitBody, CommitOffsetsBody]);
 
-/** The fields of both forms of a commit body, all optional: used to parse a body before its form is known. */
+/** The fields of both forms of an offset commit (one or several partitions), all optional: parses a body before its form is known. */
 export const CommitParts = v.partial(
   v.object({ ...CommitBody.entries, ...CommitOffsetsBody.entries }),
 );
 
-/** Body of the creation of a short-lived token. */
+/** Body of a request for a short-lived token. */
 export const TokenBody = v.object({
   access: v.optional(
     v.pipe(
@@ -307,7 +307,7 @@ export const TokenBody = v.object({
   ttl_s: v.optional(integerInBody(1, 86_400, "Seconds for which the token is valid. Default 600.")),
 });
 
-/** URL parameters of the list of all groups. */
+/** URL parameters of the request that lists the consumer groups of all topics. */
 export const AllGroupsQuery = v.object({
   topic: nameInQuery("Only the groups of this topic."),
   limit: atMost(
@@ -317,7 +317,7 @@ export const AllGroupsQuery = v.object({
   after: pageMark("Start after this group: the `next_after` of the page before."),
 });
 
-/** Body of the reset of a group. */
+/** Body of a request that resets the offsets of a consumer group. */
 export const ResetGroupBody = v.object({
   to: v.pipe(
     v.union(
@@ -361,7 +361,7 @@ export const RetentionBody = v.object({
   ...RetentionRules.entries,
 });
 
-/** Body of a manual run of retention over all topics. */
+/** Body of a request that runs retention once over all topics. */
 export const CollectBody = v.object({
   max_age_ms: v.optional(
     integerInBody(0, SAFE_MAX, "Delete records that are older than this; 0: no such limit."),

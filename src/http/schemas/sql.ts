@@ -18,7 +18,7 @@ export const SqlParameters = v.object({
   ),
 });
 
-/** Body with a statement as JSON. */
+/** The JSON form of the request body with an SQL statement. */
 export const SqlBody = v.object({
   sql: v.pipe(
     v.string("must be a text"),
@@ -98,7 +98,7 @@ export type SqlQuery = v.InferOutput<typeof SqlBody>;
 
 const count = v.pipe(v.number(), v.integer(), v.minValue(0));
 
-/** Reply to a statement. */
+/** Schema of the JSON reply to an SQL statement. */
 export const SqlReply = v.strictObject({
   ok: v.literal(true),
   columns: v.array(v.string()),

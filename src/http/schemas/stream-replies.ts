@@ -24,7 +24,7 @@ const skippedEntries = {
   ),
 };
 
-/** Reply to a query. */
+/** Schema of the JSON reply to a query over a topic. */
 export const QueryReply = v.strictObject({
   ok: v.literal(true),
   rows: v.array(row),
@@ -72,7 +72,7 @@ const sideStats = {
   ...skippedEntries,
 };
 
-/** Reply to a join. */
+/** Schema of the JSON reply to a join of two topics. */
 export const JoinReply = v.strictObject({
   ok: v.literal(true),
   rows: v.array(row),

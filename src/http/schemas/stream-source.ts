@@ -40,7 +40,7 @@ export const oneOf = <const Word extends string>(words: readonly Word[], descrip
   return v.pipe(v.picklist(words, message), v.description(description));
 };
 
-/** How to decode records. */
+/** Schema of the options that tell a query how to decode the values of records. */
 export const DecodeBody = v.object({
   type: oneOf(["json", "avro", "proto", "protobuf"], "Format of the records."),
   encoding: v.optional(
@@ -94,7 +94,7 @@ export const DecodeBody = v.object({
 
 const OFFSET_RULE = "must be an offset, or a list of one per partition";
 
-/** The source of a query, or of one side of a join. */
+/** Schema of the records that a query, or one side of a join, reads. */
 export const SourceBody = v.object({
   topic: nameInBody("Name of the topic."),
   group: v.optional(
@@ -160,5 +160,5 @@ export const SourceBody = v.object({
   decode: v.optional(DecodeBody),
 });
 
-/** The source of a query, as requests specify it. */
+/** The validated description of the records that a query reads, as the request gives it. */
 export type SourceRequest = v.InferOutput<typeof SourceBody>;

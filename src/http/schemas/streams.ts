@@ -19,7 +19,7 @@ import {
 import { integerInBody, readTimeout, word } from "./parameters.ts";
 import { oneOf, SourceBody, text, texts } from "./stream-source.ts";
 
-/** The largest number that is accepted as a time: the range of a JavaScript date. */
+/** The largest timestamp in milliseconds that a query accepts: the range of a JavaScript date. */
 const TIME_MS_MAX = 8_640_000_000_000_000;
 
 /** URL parameters of the query route and the join route. */
@@ -113,7 +113,7 @@ const WindowBody = v.object({
   ),
 });
 
-/** Body of a query. */
+/** Schema of the request body of a query over a topic. */
 export const QueryBody = v.object({
   source: SourceBody,
   unnest: v.optional(
@@ -186,7 +186,7 @@ const JoinSource = v.object({
   filter: v.optional(conditions("Conditions on the records of this side.")),
 });
 
-/** Body of a join. */
+/** Schema of the request body of a join of two topics. */
 export const JoinBody = v.object({
   left: JoinSource,
   right: JoinSource,

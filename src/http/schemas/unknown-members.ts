@@ -9,9 +9,9 @@ const NAME_CHARS_MAX = 64;
 
 /** A member of a JSON body that the schema does not allow. */
 export interface StrayMember {
-  /** Path of the unknown member, such as `source.topics` or `filter.0.opp`. */
+  /** Path of the unknown member in the JSON body, such as `source.topics` or `filter.0.opp`. */
   readonly name: string;
-  /** The violated rule, for the error message. It continues a sentence that begins with "it". */
+  /** The rule that the JSON body violates, for the error message. The text continues a sentence that begins with "it". */
   readonly rule: string;
   readonly value: unknown;
 }
@@ -27,7 +27,7 @@ interface Schema {
   readonly getter?: (input: unknown) => Schema;
 }
 
-/** Returns the first member that the schema does not know, or the first list in the place of an object. */
+/** Returns the first member of a JSON body that the schema does not define, or the first array where an object is expected. */
 export function strayMember(
   schema: GenericSchema<unknown, unknown>,
   input: unknown,

@@ -1,4 +1,4 @@
-// The frames between an HTTP thread and the main thread, which owns the log, and the memory that all threads share.
+// Defines the binary messages (frames) between an HTTP thread and the main thread, which owns the log, and the memory that all threads share.
 
 import { limits } from "../../config/mod.ts";
 import { decodeText, encodeText } from "../../lib/bytes.ts";
@@ -9,46 +9,46 @@ import { ROUTE_NUMBERS } from "../stats.ts";
 
 /** The kinds of frames that an HTTP thread sends to the main thread. A frame has numeric fields and bytes. */
 export const TO_LOG = {
-  /** A produce request, encoded by `writeProduce`. */
+  /** Frame with a produce request, encoded by `writeProduce`. */
   produce: 1,
-  /** A forwarded HTTP request. Fields: request number, length of the head. Bytes: the head as JSON, then the body. */
+  /** Frame with a forwarded HTTP request. Fields: request number, length of the request head. Bytes: the head as JSON, then the body. */
   request: 2,
-  /** The client is ready for the next chunk of a reply. Field: request number. */
+  /** Frame that reports that the client is ready for the next chunk of a reply. Field: request number. */
   more: 3,
-  /** The client has disconnected. Field: request number. */
+  /** Frame that reports that the client of a forwarded request has disconnected. Field: request number. */
   gone: 4,
-  /** Asks for the id of a topic. The bytes are its name. */
+  /** Frame that asks the main thread for the id of a topic. Bytes: the topic's name. */
   topic: 5,
-  /** Flow control of forwarded requests. Field: bytes of the window used since the last `window` frame. */
+  /** Frame for the flow control of forwarded requests. Field: bytes of the window used since the last `window` frame. */
   window: 6,
-  /** A put or deletion of a key, encoded by `writeKeyWrite`. */
+  /** Frame with a key-value put or deletion, encoded by `writeKeyWrite`. */
   key: 7,
 } as const;
 
 /** The kinds of frames that the main thread sends to an HTTP thread. */
 export const TO_HTTP = {
-  /** A write is stored. Fields: waiter id, the outcome as in `ProduceSink.produced`, ms since submission to the disk. */
+  /** Frame that reports a stored write. Fields: id of the waiting write, its outcome as in `ProduceSink.produced`, ms since submission to the disk. */
   produced: 1,
-  /** A write is refused. Field: waiter id. Bytes: the refusal as JSON. */
+  /** Frame that reports a refused write. Field: id of the waiting write. Bytes: the refusal as JSON. */
   refused: 2,
   /**
    * An HTTP reply. The frame's numbers are the request number, the status, the length of the headers, and a value of `BODY`.
    * The frame's bytes are the headers as JSON, then the body.
    */
   reply: 3,
-  /** The next chunk of a streamed reply. Fields: request number, 1 if more chunks follow. */
+  /** Frame with the next chunk of a streamed reply. Fields: request number, 1 if more chunks follow. */
   piece: 4,
-  /** A streamed reply was aborted. Field: request number. */
+  /** Frame that reports that a streamed reply was aborted. Field: request number. */
   broken: 5,
-  /** Disables the idle timeout of a request's connection. Field: request number. */
+  /** Frame that tells an HTTP thread to disable the idle timeout of a request's connection. Field: request number. */
   keepOpen: 6,
-  /** Answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid. Bytes: topic name. */
+  /** Frame that answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid. Bytes: topic name. */
   topic: 7,
-  /** Acknowledges a `window` frame: all requests before it were read. Field: the byte count from that frame. */
+  /** Frame that acknowledges a flow-control (`window`) frame: all earlier requests were read. Field: the byte count from that frame. */
   window: 8,
 } as const;
 
-/** The body in a reply frame: complete and sent with its length, complete and sent in chunks, or only its beginning. */
+/** How much of the HTTP body a reply frame holds: all (sent with its length), all (sent in chunks), or only the beginning. */
 export const BODY = { sized: 0, chunked: 1, begun: 2 } as const;
 
 /** The HTTP headers of a forwarded request or of its reply, as name-value pairs. */
@@ -59,7 +59,7 @@ const RANGE_BYTES = 8;
 
 const lengthOf = (bytes: Uint8Array | undefined): number => bytes?.length ?? -1;
 
-/** Writes a produce request as one frame. */
+/** Writes a produce request as one frame into the queue from an HTTP thread to the main thread. */
 export function writeProduce(out: QueueWriter, waiter: number, request: ProduceRequest): void {
   const { key, idempotencyKey, headers, body, ranges, count } = request;
   const rangesBytes = ranges === undefined ? 0 : count * RANGE_BYTES;
@@ -123,7 +123,7 @@ export function readProduce(
   request.body = bytes.subarray(from, start + byteCount);
 }
 
-/** Writes a put or deletion of a key as one frame. */
+/** Writes a key-value put or deletion as one frame into the queue from an HTTP thread to the main thread. */
 export function writeKeyWrite(out: QueueWriter, waiter: number, write: KvWrite): void {
   const parts = [encodeText(write.namespace), write.key, write.idempotencyKey, write.value];
   out.begin(
@@ -182,7 +182,7 @@ const OWN_ROUTES = [
   "DELETE /kv/:namespace/*",
 ];
 
-/** Layout of the shared memory: Int32 fields, then bytes in flight, waiting writes and route counters, each by thread. */
+/** Layout of the memory that all threads share: Int32 fields, then bytes in flight, waiting writes and route counters, each by thread. */
 const FIELDS_BYTES = 64;
 const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
@@ -194,7 +194,7 @@ export class SharedNumbers {
   readonly #writes: Float64Array;
   readonly #counts: Float64Array;
 
-  /** @param memory The shared buffer that another thread created; undefined: a new one is allocated. */
+  /** @param memory The shared buffer that another thread created; undefined: a new buffer is allocated. */
   constructor(
     memory = new SharedArrayBuffer(FIELDS_BYTES + 8 * (2 + THREAD_NUMBERS) * (THREADS_MAX + 1)),
   ) {
@@ -245,7 +245,7 @@ export class SharedNumbers {
     this.#writes[thread] = writes;
   }
 
-  /** Where a thread counts the requests of a route; undefined for a route that only the main thread serves. */
+  /** The shared memory in which a thread counts a route's requests; undefined for a route that only the main thread serves. */
   countsOf(thread: number, method: string, path: string): Float64Array | undefined {
     const i = OWN_ROUTES.indexOf(`${method} ${path}`);
     if (i < 0) return undefined;
@@ -254,6 +254,6 @@ export class SharedNumbers {
   }
 }
 
-/** Maximum number of writes that may wait on each of several threads. */
+/** Maximum number of writes that may wait for their outcome on each HTTP thread. */
 export const waitersPerThread = (threads: number): number =>
   Math.floor(limits.WAITERS_MAX / threads);

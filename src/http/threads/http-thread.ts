@@ -33,10 +33,10 @@ import type { FromHttpThread, ThreadStart } from "./thread-messages.ts";
 
 type Serve = (request: Bun.BunRequest) => Response | Promise<Response>;
 
-/** The URL of a key whose namespace needs no decoding. The app on the main thread finds the route of all other URLs. */
+/** Matches key-value URLs whose namespace needs no percent-decoding. The main thread routes all other key-value URLs. */
 const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
 
-/** A server for HTTP in a thread of its own. */
+/** An HTTP server that runs in a thread of its own. */
 export class HttpThread {
   readonly #config: Config;
   readonly #logger: Logger;
@@ -57,7 +57,7 @@ export class HttpThread {
   #former: Bun.Server<unknown> | undefined;
   #cancelLetGo: () => void = () => undefined;
 
-  /** @param tell Sends a message to the main thread. */
+  /** @param post Sends a message from this HTTP thread to the main thread. */
   constructor(start: ThreadStart, logger: Logger, post: (message: FromHttpThread) => void) {
     const { config, thread } = start;
     this.#config = config;
@@ -132,7 +132,7 @@ export class HttpThread {
     }
   }
 
-  /** Rolls back a certificate renewal: closes the newest server and keeps the previous one. */
+  /** Rolls back a certificate renewal: closes the newest HTTP server and keeps the previous server. */
   keepFormer(): void {
     if (this.#former === undefined) return;
     void this.#server?.stop(true);
@@ -141,7 +141,7 @@ export class HttpThread {
     this.#cancelLetGo();
   }
 
-  /** Stops the server with the former certificate: requests in flight finish, and idle connections are closed. */
+  /** Stops the HTTP server with the old certificate: requests in flight finish, and idle connections are closed. */
   #letGo(): void {
     this.#cancelLetGo();
     void this.#former?.stop(false);
@@ -156,12 +156,12 @@ export class HttpThread {
     this.#publish();
   }
 
-  /** Replaces all valid tokens. */
+  /** Replaces the bearer tokens that this HTTP thread accepts. */
   useTokens(tokens: readonly Token[]): void {
     this.#services.authority = new Authority(tokens, this.#services.authority);
   }
 
-  /** Answers all waiting writes with the outcome known so far. */
+  /** At shutdown, answers all writes that wait on this HTTP thread with the outcome known so far. */
   endWrites(): void {
     this.#waiters.endAll();
   }
@@ -176,7 +176,7 @@ export class HttpThread {
 
   readonly #pass = (request: Request): Promise<Response> => this.#requests.pass(request);
 
-  /** The handlers of this thread, by path and method. */
+  /** The request handlers of this HTTP thread, by path and method. */
   #routes(): Record<string, Partial<Record<Route["method"], Serve>>> {
     const routes: Record<string, Partial<Record<Route["method"], Serve>>> = {};
     const add = ({ method, path }: Route, serve: Serve): void => {
@@ -194,7 +194,7 @@ export class HttpThread {
     const { authority } = this.#services;
     return (
       this.#shared.isWritable &&
-      // Requests with a rate-limited token go to the main thread, because only one thread can count them.
+      // Requests with a rate-limited token go to the main thread, because one thread must count all of that token's requests.
       !(authority.hasLimits && grantOf(this.#services, request)?.limiter !== undefined) &&
       !(this.#config.hasKnownToken && foreignHostRefusal(request) !== undefined)
     );
@@ -216,10 +216,10 @@ export class HttpThread {
     });
   }
 
-  /** Publishes all frames of this pass of the event loop together. */
+  /** Publishes all frames of this event-loop pass to the main thread in one batch. */
   readonly #send = (): void => {
     if (this.#isSending) return;
-    // With fewer than two waiting writes, batching frames would only add latency.
+    // With fewer than two waiting writes, batching the frames for the main thread would only add latency.
     if (this.#waiters.size < 2) {
       this.#publish();
       return;

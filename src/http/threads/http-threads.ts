@@ -1,5 +1,4 @@
-// All HTTP threads, as the main thread sees them: starts and stops them, and sends each outcome to the thread whose client
-// waits for it.
+// Manages the HTTP threads from the main thread: starts and stops them, and sends each write's outcome to the thread whose client waits for it.
 
 import type { Config, Token } from "../../config/mod.ts";
 import type { Refusal } from "../../model/errors.ts";
@@ -12,13 +11,13 @@ import { SharedNumbers, TO_HTTP } from "./frames.ts";
 import type { ThreadBackend } from "./incoming-requests.ts";
 import { ThreadLink } from "./thread-link.ts";
 
-/** The low bits of a waiter id identify the waiting write; the bits above them hold the thread number. */
+/** The low bits of a waiting write's id identify it within its thread; the bits above them hold the thread number. */
 const WAITER_MASK = (1 << WAITER_BITS) - 1;
 
 /** All HTTP threads of a node. The broker reports the outcomes of all produce requests here. */
 export class HttpThreads implements ProduceSink {
   #submittedMs = 0;
-  /** Milliseconds since the write was submitted to the disk. An age is sent because each thread has its own clock. */
+  /** Milliseconds since the write was submitted to the disk. HTTP threads get an age, not a time, because each has its own clock. */
   #ageMs = 0;
   readonly #config: Config;
   readonly #own: ProduceSink;
@@ -34,15 +33,15 @@ export class HttpThreads implements ProduceSink {
     this.#own = own;
   }
 
-  /** Number of threads that run. */
+  /** Number of running HTTP threads. */
   get size(): number {
     return this.#threads.length;
   }
 
   /**
-   * Starts the threads. Resolves when all of them listen.
-   * @param place The port, which other sockets must be able to share.
-   * @param died Called when a thread has ended by itself.
+   * Starts the HTTP threads. Resolves when all of them listen.
+   * @param place The port to listen on, which other sockets must be able to share.
+   * @param died Called when a thread has ended unexpectedly.
    */
   async start(backend: ThreadBackend, place: Place, died: (error: Error) => void): Promise<void> {
     this.#services = backend.services;
@@ -114,8 +113,8 @@ export class HttpThreads implements ProduceSink {
   }
 
   /**
-   * Stops accepting connections. Resolves when all requests in flight are answered. If `isForced`, it does not wait for them,
-   * and ends the threads.
+   * Makes the HTTP threads stop accepting connections. Resolves when all requests in flight are answered. If `isForced`,
+   * terminates the threads without waiting for the requests.
    */
   async stop(isForced: boolean): Promise<void> {
     await Promise.all(this.#threads.map((thread) => thread.stop(isForced)));

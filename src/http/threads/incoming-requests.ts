@@ -12,11 +12,11 @@ import { BODY, TO_HTTP } from "./frames.ts";
 export interface ThreadBackend {
   readonly services: HttpServices;
   readonly answer: (request: Request) => Response | Promise<Response>;
-  /** Tells the client at an address and port to send the body of its request. */
+  /** Sends `100 Continue` to the client at an address and port, so that the client sends its request body. */
   readonly sendContinue: (address: string, port: number) => void;
 }
 
-/** A request that has no complete reply yet. */
+/** A request from an HTTP thread that the main thread has not completely answered yet. */
 interface Open {
   readonly client: AbortController;
   /** Reads the remaining chunks of a streamed reply. */
@@ -40,7 +40,7 @@ export class IncomingRequests {
     this.#send = send;
   }
 
-  /** Answers a request. @param body The request takes ownership of these bytes. */
+  /** Answers a request that an HTTP thread has forwarded. @param body The request takes ownership of these bytes. */
   async take(number: number, head: string, body: Uint8Array): Promise<void> {
     try {
       await this.#take(number, head, body);
@@ -102,7 +102,7 @@ export class IncomingRequests {
     }
   }
 
-  /** Aborts a request whose client has disconnected. */
+  /** Aborts a forwarded request whose client has disconnected. */
   gone(number: number): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
@@ -111,7 +111,7 @@ export class IncomingRequests {
     open.rest?.cancel().catch(() => undefined);
   }
 
-  /** Disables the idle timeout of the connection of a request, if it came from this thread. */
+  /** Disables the idle timeout of a request's connection, if the request came from the HTTP thread that this object serves. */
   keepOpen(request: Request): boolean {
     const number = this.#numbers.get(request);
     if (number !== undefined) this.#write(TO_HTTP.keepOpen, [number]);

@@ -1,7 +1,8 @@
-// Hands whole requests from an HTTP thread to the main thread, which has all routes, and returns its replies. A reply of
-// any length crosses piece by piece, as fast as the client reads it.
-// The main thread has only a limited window of unread requests. Further requests wait here, and are dropped when their
-// clients leave. Otherwise clients that time out and retry would queue more work than that thread can ever finish.
+// Forwards whole requests from an HTTP thread to the main thread, which has all routes, and relays the replies. A reply of
+// any length is passed between the threads chunk by chunk, as fast as the client reads it.
+// A flow-control window limits the requests that the main thread has not read yet. Further requests wait here, and are
+// dropped when their clients disconnect. Otherwise clients that time out and retry would queue more work than the main
+// thread can finish.
 
 import type { Config } from "../../config/mod.ts";
 import type { QueueWriter } from "../../lib/shared-queue.ts";
@@ -15,17 +16,17 @@ import { grantOf } from "../route.ts";
 import { targetOf } from "../target.ts";
 import { BODY, type Head, TO_LOG } from "./frames.ts";
 
-/** A request that has no complete reply yet. */
+/** A request that was forwarded to the main thread, and has no complete reply yet. */
 interface Open {
   readonly request: Request;
   readonly reply: (reply: Response) => void;
   /** Receives the remaining chunks of a streamed reply. */
   rest: ReadableStreamDefaultController<Uint8Array> | undefined;
-  /** Resolves when the piece that the client waits for has arrived. */
+  /** Called when the reply chunk that the client waits for has arrived from the main thread. */
   served: (() => void) | undefined;
 }
 
-/** Bytes of requests that the main thread may have unread. A single request may be larger. */
+/** The flow-control window: bytes of forwarded requests that the main thread may have unread. A single request may be larger. */
 const WINDOW_BYTES = 128 << 10;
 /** Overhead that each request adds to the flow-control window, so that at most 64 small requests are unread. */
 const REQUEST_BYTES = 2 << 10;
@@ -43,7 +44,7 @@ export interface RequestServices {
   readonly errors: ErrorReplies;
 }
 
-/** The requests that the main thread is answering. */
+/** Forwards requests from an HTTP thread to the main thread, and tracks them until they are answered. */
 export class OutgoingRequests {
   readonly #services: RequestServices;
   readonly #out: QueueWriter;
@@ -51,9 +52,9 @@ export class OutgoingRequests {
   readonly #open = new Map<number, Open>();
   /** Requests that wait for space in the flow-control window, oldest first. */
   readonly #queued = new Map<number, { readonly head: Uint8Array; readonly body: HeldBody }>();
-  /** Bytes of the flow-control window that are in use. */
+  /** Bytes of forwarded requests that the main thread has not confirmed as read: the used part of the flow-control window. */
   #unreadBytes = 0;
-  /** Bytes that were sent since the last `window` frame. */
+  /** Bytes of requests that were forwarded to the main thread since the last flow-control (`window`) frame. */
   #unmarkedBytes = 0;
   #last = 0;
 
@@ -75,7 +76,7 @@ export class OutgoingRequests {
   async #passWithBody(request: Request): Promise<Response> {
     const { config, admission, alarms, errors } = this.#services;
     const { headers } = request;
-    // Without a valid token the reply does not depend on the body, so the request is forwarded without it.
+    // Without a valid token the reply does not depend on the body, so the request goes to the main thread without its body.
     if (grantOf(this.#services, request) === undefined)
       return afterBody(alarms, request, await this.#ask(request, headers, NO_BODY));
     const held = await readBody(request, admission, alarms, config.bodyBytesMax);
@@ -99,7 +100,7 @@ export class OutgoingRequests {
     return promise;
   }
 
-  /** The main thread has read requests that took `bytes` of the window. */
+  /** Frees `bytes` of the flow-control window, because the main thread has read those requests. */
   freeWindow(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#sendQueued();
@@ -116,7 +117,7 @@ export class OutgoingRequests {
       out.numbers[out.at + 1] = head.length;
       out.bytes.set(head, out.from);
       out.bytes.set(body.bytes, out.from + head.length);
-      // From here on the main thread accounts for the memory of the body.
+      // From here on, the main thread accounts for the memory of the forwarded request's body.
       this.#services.admission.release(body.reserved);
       this.#send();
       this.#unreadBytes += length + REQUEST_BYTES;
@@ -132,7 +133,11 @@ export class OutgoingRequests {
     return this.#open.get(number)?.request;
   }
 
-  /** Handles a reply, or its first chunk. @param bytes May be overwritten after the call. @param form A value of `BODY`. */
+  /**
+   * Handles the main thread's reply to a forwarded request, or its first chunk.
+   * @param bytes May be overwritten after the call.
+   * @param form A value of `BODY`.
+   */
   replied(number: number, status: number, headers: Head, bytes: Uint8Array, form: number): void {
     const open = this.#open.get(number);
     if (open === undefined) return;
@@ -162,7 +167,7 @@ export class OutgoingRequests {
     open.reply(new Response(body, init));
   }
 
-  /** Handles the next chunk of a streamed reply. @param bytes May be overwritten after the call. */
+  /** Handles the next chunk of a reply that the main thread streams. @param bytes May be overwritten after the call. */
   continued(number: number, bytes: Uint8Array, hasMore: boolean): void {
     const open = this.#open.get(number);
     if (open === undefined) return;

@@ -11,7 +11,7 @@ import type { ProduceRequest } from "../../model/produce.ts";
 import type { WriteBroker } from "../services.ts";
 import { type SharedNumbers, TO_LOG, writeKeyWrite, writeProduce } from "./frames.ts";
 
-/** A cached topic, with the `topicsState` version for which its id is valid. */
+/** A topic in an HTTP thread's cache, with the `topicsState` version for which the topic's id is valid. */
 interface KnownTopic {
   readonly view: TopicView;
   readonly state: number;
@@ -22,7 +22,7 @@ const PARTITIONS_UNKNOWN = Number.MAX_SAFE_INTEGER;
 
 const TOPIC_CHANGED = refuse("not_ready", "The topic changed while the request arrived");
 
-/** Hands writes to the main thread. */
+/** The broker's proxy on an HTTP thread: forwards writes of records and keys to the main thread. */
 export class RemoteBroker implements WriteBroker {
   readonly #out: QueueWriter;
   readonly #send: () => void;
@@ -41,7 +41,7 @@ export class RemoteBroker implements WriteBroker {
     return this.#topics.get(name)?.state === this.#shared.topicsState;
   }
 
-  /** Asks for the id of a topic. The answer comes with `learn`, or never if there is no such topic. */
+  /** Asks the main thread for the id of a topic. The answer arrives through `learn`, or never if there is no such topic. */
   ask(name: string): void {
     const bytes = Buffer.from(name);
     this.#out.begin(TO_LOG.topic, bytes.length);
@@ -50,7 +50,7 @@ export class RemoteBroker implements WriteBroker {
   }
 
   learn(name: string, id: number, state: number): void {
-    // Bound the cache, so that creating and deleting topics endlessly cannot fill the memory.
+    // Bound the cache of topic ids, so that creating and deleting topics endlessly cannot fill the memory.
     if (this.#topics.size >= limits.TOPICS_MAX) this.#topics.clear();
     const view = {
       id,
@@ -80,7 +80,7 @@ export class RemoteBroker implements WriteBroker {
     return undefined;
   }
 
-  // Always fails. A request gets here only if its cached topic id became stale while the request was handled.
+  // An HTTP thread cannot create topics, so this always fails. A request gets here only if its cached topic id has just become stale.
   createTopic() {
     return Promise.resolve(fail(TOPIC_CHANGED));
   }

@@ -1,5 +1,5 @@
-// The connection of the main thread to one HTTP thread: submits its writes to the broker, has its other requests
-// answered by the app, and sends the outcomes back.
+// The main thread's connection to one HTTP thread: submits that thread's writes to the broker, passes its other requests
+// to the HTTP routes, and sends the outcomes back.
 
 import type { Config } from "../../config/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
@@ -17,7 +17,7 @@ import type { FromHttpThread, ToHttpThread } from "./thread-messages.ts";
 
 /** Size of each shared-memory queue in bytes: enough for a few thousand requests. */
 const QUEUE_BYTES = 1 << 20;
-/** Maximum number of frames that are taken at once, so that the log is not kept waiting for more than about a millisecond. */
+/** Maximum number of frames read from an HTTP thread at once, so that the main thread's log work waits about a millisecond at most. */
 const FRAMES_PER_PASS = 512;
 /** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
 const SYNCED_LATER = 2;
@@ -81,19 +81,19 @@ export class ThreadLink {
     });
   }
 
-  /** Sends the thread a message that has no answer. */
+  /** Sends the HTTP thread a message that needs no answer. */
   post(message: ToHttpThread): void {
     this.#worker.postMessage(message);
   }
 
-  /** Resolves when the thread listens. Port 0 selects a free one. */
+  /** Tells the HTTP thread to listen, and resolves when it does. Port 0 selects a free port. */
   listen(place: Place): Promise<Listening> {
     this.#listening = Promise.withResolvers();
     this.post({ kind: "listen", place });
     return this.#listening.promise;
   }
 
-  /** Stops the server of the thread. Then ends the thread itself if `isForced`. */
+  /** Stops the HTTP thread's server. If `isForced`, then also terminates the thread. */
   async stop(isForced: boolean): Promise<void> {
     this.#stopped = Promise.withResolvers();
     this.post({ kind: "stop", isForced });
@@ -107,13 +107,13 @@ export class ThreadLink {
     this.#isSending = true;
     queueMicrotask(() => {
       this.#isSending = false;
-      // Update the shared state before the replies: a client must see the effect of its request on every thread.
+      // Update the state that the threads share before sending replies: a client must see the effect of its request on every thread.
       this.#showState();
       this.out.publish();
     });
   };
 
-  /** Tells the thread that a write is refused. */
+  /** Tells the HTTP thread that one of its writes is refused. */
   refuse(waiter: number, refusal: Refusal): void {
     const text = Buffer.from(JSON.stringify(refusal));
     this.out.begin(TO_HTTP.refused, text.length);

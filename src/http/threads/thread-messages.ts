@@ -31,6 +31,6 @@ export type FromHttpThread =
   | 0
   | { readonly kind: "listening"; readonly listening: Listening }
   | { readonly kind: "failed"; readonly reason: FatalReason; readonly message: string }
-  /** The client at this address and port waits for `100 Continue`. */
+  /** Asks the main thread to send `100 Continue` to the client at this address and port. */
   | { readonly kind: "continue"; readonly address: string; readonly port: number }
   | { readonly kind: "stopped" };

@@ -1,4 +1,4 @@
-// Finds and creates elements. Text is always set as text, so that no data from a node can become markup.
+// Finds and creates DOM elements. Text is never parsed as HTML, so that no data from a node can become markup.
 
 /** Finds an element of the page. @throws Error when it does not exist or has another type. */
 export function find<T extends HTMLElement>(id: string, kind: new () => T): T {
@@ -7,7 +7,7 @@ export function find<T extends HTMLElement>(id: string, kind: new () => T): T {
   return element;
 }
 
-/** Creates an element with a class and with text or children. */
+/** Creates a DOM element with a CSS class, and with text or children. */
 export function make<K extends keyof HTMLElementTagNameMap>(
   tag: K,
   content: string | readonly Node[] = [],
@@ -20,7 +20,7 @@ export function make<K extends keyof HTMLElementTagNameMap>(
   return element;
 }
 
-/** Creates a table with a caption, in a container that scrolls horizontally. */
+/** Creates an HTML table with a caption, in a container that scrolls horizontally. */
 export function makeTable(
   caption: string,
   columns: readonly string[],
@@ -47,7 +47,7 @@ export function makeTable(
   return make("div", [make("p", caption, "caption"), place]);
 }
 
-/** Shows the result of a form below it. */
+/** Shows a success or error message below an HTML form. */
 export function say(form: HTMLFormElement, text: string, isBad = false): void {
   const place = form.querySelector("output");
   if (place === null) return;
@@ -63,13 +63,13 @@ export function update(place: Element, ...children: readonly Node[]): void {
   const focused = document.activeElement;
   patch(place, children);
   if (focused === null || focused.isConnected) return;
-  // An element that has moved to another position was replaced by an equal one, which gets the keyboard focus.
+  // If the focused DOM element has moved, it was replaced by an equal element. Give that element the keyboard focus.
   Array.from(place.querySelectorAll<HTMLElement>(focused.localName))
     .find((element) => element.isEqualNode(focused))
     ?.focus({ preventScroll: true });
 }
 
-/** Compares the children of `place` with `children` by position, and replaces those that differ. */
+/** Compares the DOM children of `place` with `children` by position, and replaces those that differ. */
 function patch(place: Node, children: readonly Node[]): void {
   const before = Array.from(place.childNodes);
   for (const [i, child] of children.entries()) {
@@ -81,7 +81,7 @@ function patch(place: Node, children: readonly Node[]): void {
   for (const old of before.slice(children.length)) old.remove();
 }
 
-/** Runs `act` unless the button is still busy. Does not set `disabled`, because that takes the keyboard focus away. */
+/** Runs a button's action unless its previous action is still running. Does not set `disabled`, because that takes the keyboard focus away. */
 export async function unlessBusy(
   button: HTMLButtonElement,
   act: () => Promise<void>,

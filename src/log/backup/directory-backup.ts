@@ -34,15 +34,15 @@ import {
 import { type HeldFiles, restOn } from "./increment.ts";
 import { tablesOf } from "./tables.ts";
 
-/** Options for a backup. */
+/** Options for a backup of a stopped node's data directory. */
 export interface BackupOptions {
-  /** Files that earlier backups contain, so that this one does not have to repeat them. */
+  /** Files that earlier backups contain, and that the new incremental backup need not repeat. */
   readonly held?: HeldFiles | undefined;
   /** Whether the backup may contain damaged files. It then includes indexes and state deltas. */
   readonly skipsDamage?: boolean;
 }
 
-/** Reads a directory piece by piece, as the stream of a backup. Returns the backup's header. Throws `FatalError`, `FileError`. */
+/** Reads a data directory and yields it piece by piece as a backup stream. Returns the backup's header. Throws `FatalError`, `FileError`. */
 export function* backupOf(
   files: Files,
   { held, skipsDamage = false }: BackupOptions,
@@ -121,7 +121,7 @@ function headOf(files: Files): BackupHead {
   };
 }
 
-/** Reads the unsealed segments up to the first fault. Throws `FatalError` if an entry after the fault was durable. */
+/** Reads the unsealed segments up to the first invalid data. Throws `FatalError` if a log entry after that point had been synced. */
 function scanTail(
   files: Files,
   segments: readonly SegmentHeader[],
@@ -160,7 +160,7 @@ function headerOf(
   const name = fileName(sequence, "log");
   const bytes = new Uint8Array(SEGMENT_DATA_START);
   const header = decodeSegmentHeader(bytes.subarray(0, files.read(name, 0, bytes)));
-  // A segment whose preparation was interrupted contains nothing.
+  // A segment file whose preallocation was interrupted contains no log entries.
   if (header === "empty") return { salt: 0, fileBytes: SEGMENT_DATA_START };
   if (typeof header === "string") throw corrupt(`Cannot read ${name}: ${header}`);
   return header;

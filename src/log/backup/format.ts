@@ -1,4 +1,4 @@
-// The stream format of a backup: a head that lists all parts, the parts in pieces with checksums, and an end mark whose
+// The stream format of a backup: a header that lists all files, the files in pieces with checksums, and a trailer (end mark) whose
 // checksum covers the whole stream. It can be read in pieces of any size, and no data is used before its checksum was
 // verified. Drawn in docs/format.md.
 
@@ -10,10 +10,7 @@ import { EXTENDED_FORMAT, fileName, isKnownFormat, parseFileName } from "../form
 import type { ChainEnd } from "../format/segment.ts";
 import { filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
 
-/**
- * The part of the log that is not in complete files yet: a segment that is still written or has no index, up to a position
- * after the last entry of the backup.
- */
+/** A segment in a backup that is still being written or has no index yet. It is copied up to a position after the backup's last log entry. */
 export interface OpenPart {
   readonly sequence: number;
   readonly salt: number;
@@ -21,17 +18,17 @@ export interface OpenPart {
   readonly bytes: number;
 }
 
-/** Identifies a backup. */
+/** Identifies a backup by its time, checksum and size. */
 export interface BackupMark {
   /** The point in time that the backup represents. */
   readonly createdMs: number;
-  /** The checksum in the backup's end mark, which covers the whole stream. */
+  /** The checksum in the backup's trailer, which covers the whole backup stream. */
   readonly checksum: number;
   /** Total size of the files stored in this backup, excluding those that it takes from earlier backups. */
   readonly bytes: number;
 }
 
-/** An earlier backup that contains parts of a later one. */
+/** An earlier backup that contains files to which a later incremental backup refers. */
 export interface EarlierBackup extends BackupMark {
   /** Positions, in the later backup's list of files, of the files that the earlier backup contains. */
   readonly parts: readonly number[];
@@ -48,26 +45,26 @@ export interface BackupHead {
   readonly nodeId: string;
   readonly clusterId: string;
   /**
-   * The incarnation of the data directory. Within one incarnation, no two complete files have the same sequence number and size.
-   * Empty in backups of version 0.1.0.
+   * The incarnation (unique id) of the backed-up data directory. Within one incarnation, no two immutable files have the
+   * same sequence number and size. Empty in backups of version 0.1.0.
    */
   readonly incarnation: string;
   /** Epoch (version number) of the cluster membership at the time of the backup. */
   readonly epoch: number;
-  /** The last entry that the backup contains. */
+  /** The last Raft log entry that the backup contains. */
   readonly applied: ChainEnd;
-  /** Hash of the state at the entry `applied`; null if the state was too large to hash during the backup. */
+  /** Hash of the node's state at the log entry `applied`; null if the state was too large to hash during the backup. */
   readonly stateHash: string | null;
   /** The immutable files of the log: sealed segments, archives and the base snapshot. */
   readonly offer: OfferedFiles;
   /**
-   * Indexes and state deltas of the complete files, if some of those may be damaged: with them, the intact part of a damaged file
-   * can be read. Empty in a backup that does not allow damage.
+   * Indexes and state deltas of the backup's immutable files, if some of those may be damaged: with them, the intact part
+   * of a damaged file can be read. Empty in a backup that does not allow damage.
    */
   readonly tables: readonly OfferedFile[];
-  /** The segments after the complete files, in log order. */
+  /** The backup's newest segments, which were still being written or had no index yet, in log order. */
   readonly open: readonly OpenPart[];
-  /** Earlier backups that contain some of the parts. Those parts are not in this backup. */
+  /** Earlier backups that contain some of this incremental backup's files. This backup does not repeat those files. */
   readonly earlier: readonly EarlierBackup[];
 }
 
@@ -98,14 +95,14 @@ export function ownParts(head: BackupHead): readonly OwnPart[] {
   return partsOf(head).flatMap((file, part) => (elsewhere.has(part) ? [] : { ...file, part }));
 }
 
-/** Total size of files, in bytes. */
+/** Sums the sizes in bytes of a list of files. */
 export const bytesOf = (files: readonly OfferedFile[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
-const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
-const MAGIC_HIGH = 0x4b_41_42_52; // "RBAK"
-const PIECE_MAGIC = 0x43_45_49_50; // "PIEC"
-const END_MAGIC = 0x45_4e_4f_44; // "DONE"
+const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a backup's magic number "AYDERBAK".
+const MAGIC_HIGH = 0x4b_41_42_52; // "RBAK": the second half of a backup's magic number "AYDERBAK".
+const PIECE_MAGIC = 0x43_45_49_50; // "PIEC": the magic number before each piece of a file in a backup.
+const END_MAGIC = 0x45_4e_4f_44; // "DONE": the magic number of a backup's trailer.
 const HEAD_BYTES = 24;
 const FRAME_BYTES = 32;
 /** Size of the end mark, the trailer that closes every backup. */
@@ -115,7 +112,7 @@ const HEAD_TEXT_BYTES_MAX = 64 << 20;
 /** Maximum size of a piece: the unit in which a backup streams and checksums its files. */
 export const BACKUP_PIECE_BYTES = 256 << 10;
 
-/** Writes a backup. Its methods must be called in the order of the stream. */
+/** Encodes a backup stream. The methods must be called in stream order: `head`, then `piece` for all data, then `end`. */
 export class BackupWriter {
   #checksum = 0;
   #pieces = 0;
@@ -139,7 +136,7 @@ export class BackupWriter {
     return bytes;
   }
 
-  /** Encodes one piece of the file with the number `part`. Copies the data. */
+  /** Encodes one piece of the backup's file number `part`, for the backup stream. Copies the data. */
   piece(part: number, position: number, data: Uint8Array): Uint8Array {
     assert(
       data.length > 0 && data.length <= BACKUP_PIECE_BYTES,
@@ -158,7 +155,7 @@ export class BackupWriter {
     return this.#seal(bytes, view);
   }
 
-  /** Encodes the end mark, which closes the backup stream. */
+  /** Encodes the trailer, which closes the backup stream. */
   end(): Uint8Array {
     const bytes = new Uint8Array(FRAME_BYTES);
     const view = viewOf(bytes);
@@ -168,7 +165,7 @@ export class BackupWriter {
     return this.#seal(bytes, view);
   }
 
-  /** The checksum of each frame continues the one before it, so that the last one covers the whole stream. */
+  /** Each frame's checksum is seeded with the previous frame's, so the last checksum covers the whole backup stream. */
   #seal(bytes: Uint8Array, view: DataView): Uint8Array {
     this.#checksum = crc32(bytes.subarray(8, FRAME_BYTES), this.#checksum);
     view.setUint32(4, this.#checksum, true);
@@ -176,17 +173,17 @@ export class BackupWriter {
   }
 }
 
-/** Decodes an end mark; undefined if the bytes are not one. */
+/** Decodes the trailer of a backup; undefined if the bytes are not a trailer. */
 export function readEndMark(bytes: Uint8Array): Omit<BackupMark, "createdMs"> | undefined {
   const view = viewOf(bytes);
   if (bytes.length < END_MARK_BYTES || view.getUint32(0, true) !== END_MAGIC) return undefined;
   return { checksum: view.getUint32(4, true), bytes: getU64(view, 16) };
 }
 
-/** Called with the contents of a backup while it is read. Bytes are valid during the call. */
+/** Callbacks that receive the contents of a backup while it is parsed. The bytes are valid only during the call. */
 export interface BackupVisitor {
   head(head: BackupHead): void;
-  /** @param place Position of the bytes in the stream. */
+  /** Receives the next piece of a file in the backup. @param place Position of the bytes in the backup stream. */
   piece(part: number, position: number, bytes: Uint8Array, place: number): void;
 }
 
@@ -222,7 +219,7 @@ export class BackupParser {
     return this.#isComplete;
   }
 
-  /** Processes the next bytes of the stream. */
+  /** Parses the next bytes of the backup stream. */
   feed(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length; ) {
       if (this.#isComplete) throw this.#fault("there are bytes after its end");
@@ -239,7 +236,7 @@ export class BackupParser {
     }
   }
 
-  /** Must be called at the end of the stream. Throws if anything is missing. */
+  /** Must be called at the end of the backup stream. Throws if the backup is incomplete. */
   end(): void {
     if (!this.#isComplete) throw this.#fault("it is incomplete: its end mark is missing");
   }
@@ -332,16 +329,16 @@ export class BackupParser {
 /** Decodes the JSON header of a backup; undefined if it is not valid. */
 function headOf(text: string): BackupHead | undefined {
   try {
-    // Backups of version 0.1.0 do not have these fields.
+    // Defaults for the header fields that backups of version 0.1.0 do not have.
     const added = { incarnation: "", earlier: [], tables: [] };
     return checkedHead({ ...added, ...(JSON.parse(text) as BackupHead) });
   } catch {
-    // The checksum matched, so the header was already invalid when it was written.
+    // The checksum matched, so the backup's header was already invalid when it was written.
     return undefined;
   }
 }
 
-/** Verifies all sizes and numbers, so that other code can rely on them. Throws if the head has another structure. */
+/** Verifies all sizes and numbers in a backup's header, so that other code can rely on them. Throws if the header has another structure. */
 function checkedHead(head: BackupHead): BackupHead | undefined {
   if (!isKnownFormat(head.format)) return undefined;
   const { applied, offer, tables, open, clusterId, earlier } = head;
@@ -396,6 +393,6 @@ function checkedHead(head: BackupHead): BackupHead | undefined {
     parseFileName(name)?.kind === kind &&
     sequences.has(parseFileName(name)?.sequence);
   if (!tables.every(isTable)) return undefined;
-  // An empty file would have no piece in the stream, so the parser would never finish it.
+  // An empty file would have no piece in the backup stream, so the parser would never finish that file.
   return partsOf(head).every(({ bytes }) => bytes > 0) ? head : undefined;
 }

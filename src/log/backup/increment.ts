@@ -1,15 +1,16 @@
-// Incremental backups. Complete files of a log never change, so a later backup refers to an earlier one instead of repeating
-// them. The client that requests a backup states which files it has. The node decides which of them are unchanged.
+// Incremental backups. Sealed segments, archives and snapshots never change, so a later backup refers to an earlier one
+// instead of repeating them. The client that requests a backup states which files it has. The node decides which of them
+// are unchanged.
 
 import type { OfferedFiles } from "../offered-files.ts";
 import { type BackupHead, type BackupMark, ownParts } from "./format.ts";
 
-/** Complete files that earlier backups contain. */
+/** The immutable log files that earlier backups contain, and that an incremental backup can leave out. */
 export interface HeldFiles {
   /** The incarnation (unique id) of the data directory that all the earlier backups were made from. */
   readonly incarnation: string;
   readonly backups: readonly (BackupMark & {
-    /** The files in the backup, by the labels that `labelsOf` gives them. */
+    /** The files that an earlier backup contains, identified by their labels from `labelsOf`. */
     readonly files: readonly string[];
   })[];
 }
@@ -28,7 +29,7 @@ const labelsOf = ({ segments, archives, base }: OfferedFiles): readonly string[]
   ...(base === null ? [] : [[base.sequence, base.bytes, base.lastIndex].join(".")]),
 ];
 
-/** The complete files of a backup, each with the backup that contains it. */
+/** Lists the immutable files of a backup, each with the backup (this one or an earlier one) that stores it. */
 export function heldBy(head: BackupHead, mark: BackupMark): HeldFiles {
   const labels = labelsOf(head.offer);
   const filesAt = (parts: readonly number[]) => parts.flatMap((part) => labels[part] ?? []);

@@ -1,4 +1,4 @@
-// Reads stored backups: the head, and all parts, whether they are in the backup or in earlier ones.
+// Reads stored backups: the header and all files, including the files that an incremental backup takes from earlier backups.
 
 import { assert } from "../../lib/assert.ts";
 import { FileError } from "../disk.ts";
@@ -20,11 +20,11 @@ export interface StoredBackup {
   /** Name of the backup in error messages. */
   readonly name: string;
   readonly bytes: number;
-  /** Reads up to `into.length` bytes from `position`; returns how many there were. */
+  /** Reads up to `into.length` bytes of the stored backup from `position`. Returns the number of bytes read. */
   read(position: number, into: Uint8Array): number;
 }
 
-/** Finds an earlier backup. Throws `FileError` if it does not exist. */
+/** Finds an earlier backup to which an incremental backup refers. Throws `FileError` if it does not exist. */
 export type FindBackup = (mark: BackupMark) => StoredBackup;
 
 /** Receives the files of a backup, including those that are stored in earlier backups. */
@@ -44,10 +44,7 @@ export interface PartsVisitor {
   ): void;
 }
 
-/**
- * Reads the head and the end mark of a stored backup, but not its parts. Throws `FileError` (`damaged`) if it is not a
- * backup or is incomplete.
- */
+/** Reads the header and the trailer of a stored backup, but not its files. Throws `FileError` (`damaged`) if it is not a backup or is incomplete. */
 export function identify(backup: StoredBackup): {
   readonly head: BackupHead;
   readonly mark: BackupMark;
@@ -65,9 +62,9 @@ export function identify(backup: StoredBackup): {
 }
 
 /**
- * Reads all parts of a backup: first those in earlier backups, then its own. Returns its head. Throws `FileError`
+ * Reads all files of a backup: first those in earlier backups, then its own. Returns its header. Throws `FileError`
  * (`damaged`) if something is missing or damaged.
- * @param find Undefined: reads only the backup's own parts.
+ * @param find Finds earlier backups. If undefined, only the backup's own files are read.
  * @param progress Called repeatedly with the number of bytes read so far.
  */
 export function readParts(

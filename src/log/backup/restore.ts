@@ -31,23 +31,23 @@ import type { BackupHead, BackupVisitor } from "./format.ts";
 const STATE_CLUSTER_AT = 24;
 const STATE_CHECKSUM_AT = 92;
 
-/** Options for a restored directory. */
+/** Options for restoring a backup into a new data directory. */
 export interface RestoreOptions {
   readonly nodeId: string;
   /** Generates a random id of 32 hexadecimal digits. */
   readonly randomId: () => string;
 }
 
-/** A directory that is being restored. A `BackupParser` calls its methods. All of them may throw `FileError`. */
+/** A data directory into which a backup is being restored. A `BackupParser` calls its methods. All of them may throw `FileError`. */
 export class Restore implements BackupVisitor {
   readonly #files: Files;
   readonly #options: RestoreOptions;
   readonly #clusterId: string;
   #head: BackupHead | undefined;
   #incoming: IncomingFiles | undefined;
-  /** The index or state delta that is being received. */
+  /** The pieces of the index or state delta file that the restore is currently reading from the backup. */
   #table: Uint8Array[] = [];
-  /** Whether a file was damaged on the node. Its index and state delta are in the backup, so its intact records can be read. */
+  /** Whether a backed-up file was already damaged on its node. The backup has its index and state delta, so its intact records can be read. */
   isDamaged = false;
   #nextSequence = 1;
   /** Whether the backup's immutable files are restored and listed in the manifest. */
@@ -58,7 +58,7 @@ export class Restore implements BackupVisitor {
     readonly done: (error: FileError | undefined, result: JobResult | undefined) => void;
   }[] = [];
 
-  /** @param files An empty directory. */
+  /** @param files The empty directory into which the backup is restored. */
   constructor(files: Files, options: RestoreOptions) {
     this.#files = files;
     this.#options = options;
@@ -99,7 +99,7 @@ export class Restore implements BackupVisitor {
     }
   }
 
-  /** Writes an index or state delta under the new sequence number of its data file. Skips a damaged one. */
+  /** Restores an index or state delta under the new sequence number of its segment or archive. Skips a damaged index or delta. */
   #takeTable(incoming: IncomingFiles, { name, kind }: OfferedFile): void {
     const bytes = new Uint8Array(Buffer.concat(this.#table));
     const source = sequenceOf(name);
@@ -116,7 +116,7 @@ export class Restore implements BackupVisitor {
     this.#files.sync(ownName);
   }
 
-  /** Completes the directory after the whole backup was read. Returns the head of the backup. */
+  /** Completes the restored data directory after the whole backup was read. Returns the backup's header. */
   finish(): BackupHead {
     const head = this.#known;
     this.#install();
@@ -160,7 +160,7 @@ export class Restore implements BackupVisitor {
     return head;
   }
 
-  /** Ends a segment at the last applied entry, and writes its index and state delta. */
+  /** Ends a restored segment at the backup's last applied log entry, and writes the segment's index and state delta. */
   #seal(
     sequence: number,
     salt: number,
@@ -205,7 +205,7 @@ export class Restore implements BackupVisitor {
     };
   }
 
-  /** Verifies the complete files, and makes them the log of the directory. */
+  /** Verifies the immutable files restored from the backup, and lists them in the new data directory's manifest. */
   #install(): void {
     if (this.#isInstalled) return;
     const incoming = this.#incoming;
@@ -221,7 +221,7 @@ export class Restore implements BackupVisitor {
     return this.#head;
   }
 
-  /** The first piece of a file, with a header that contains the new cluster id. */
+  /** Returns the first piece of a restored file, with the new cluster id in the file's header. */
   #headed(
     file: OfferedFile & { readonly sequence: number; readonly salt: number },
     piece: Uint8Array,
@@ -245,7 +245,7 @@ export class Restore implements BackupVisitor {
     return own;
   }
 
-  /** The beginning of a base snapshot or delta, with the new cluster id; undefined if its header is damaged. */
+  /** Returns the start of a restored base snapshot or state delta, with the new cluster id; undefined if the file's header is damaged. */
   #renamedState(bytes: Uint8Array): Uint8Array | undefined {
     if (bytes.length < STATE_CHECKSUM_AT + 4) return undefined;
     const own = bytes.slice();
@@ -274,7 +274,7 @@ export class Restore implements BackupVisitor {
     };
   }
 
-  /** Runs all queued jobs, including those that they add. */
+  /** Runs all queued file jobs of the restore, including the jobs that they queue in turn. */
   #work(): void {
     for (let next = this.#jobs.shift(); next !== undefined; next = this.#jobs.shift())
       next.done(undefined, this.#run(next.job));

@@ -12,7 +12,7 @@ import {
   ownParts,
 } from "./format.ts";
 
-/** One backup in progress. */
+/** The stream of one backup that a running node is producing. */
 export class BackupSource {
   /** The header of the backup. The state hash can be added until `next` has returned the header. */
   head: BackupHead;
@@ -30,8 +30,8 @@ export class BackupSource {
   isFinished = false;
 
   /**
-   * Opens every file. If one cannot be opened, closes all of them and throws `FileError`.
-   * @param memory Memory from `disk.allocate`, large enough for one piece.
+   * Opens every file of the backup. If one cannot be opened, closes all of them and throws `FileError`.
+   * @param memory Memory from `disk.allocate`, large enough for one piece of the backup stream.
    */
   constructor(disk: Disk, head: BackupHead, memory: Uint8Array) {
     this.#disk = disk;
@@ -52,7 +52,7 @@ export class BackupSource {
   }
 
   /**
-   * Returns the next bytes of the stream; undefined after its end. Must not be called again before the promise is settled.
+   * Returns the next bytes of the backup stream; undefined after its end. Must not be called again before the promise is settled.
    * Rejects with `FileError`.
    */
   next(): Promise<Uint8Array | undefined> {
@@ -121,7 +121,7 @@ export class BackupSource {
     if (this.#isClosed) this.#closeFiles();
   }
 
-  /** Closes the files once no read is in progress, then calls `closed`: the memory can be reused. */
+  /** Closes the backup's source files once no read is in progress. Then calls `closed`, after which the read buffer can be reused. */
   close(closed: () => void = () => undefined): void {
     this.#isClosed = true;
     this.#onClosed = closed;

@@ -8,7 +8,7 @@ import { decodeHeaders, RecordCursor } from "../../model/record.ts";
 import { type MissingRecords, Salvage, type SalvageableFiles } from "../repair/salvage.ts";
 import type { BackupHead } from "./format.ts";
 
-/** A record with all fields that a client can set. */
+/** A topic's record as read from a backup, with all fields that a client can set. */
 export interface StoredRecord {
   readonly partition: number;
   readonly offset: number;
@@ -17,15 +17,15 @@ export interface StoredRecord {
   readonly headers: readonly (readonly [string, string])[];
 }
 
-/** A group's committed offset in a partition. */
+/** A consumer group's committed offset in a partition. */
 export interface StoredPosition {
   readonly partition: number;
   readonly group: string;
-  /** Offset of the last record that the group had processed. */
+  /** Offset of the last record that the consumer group had processed. */
   readonly committedOffset: number;
 }
 
-/** The properties of a topic. */
+/** The properties of a topic that is stored in a backup. */
 interface TopicFacts {
   readonly name: string;
   readonly partitions: number;
@@ -33,7 +33,7 @@ interface TopicFacts {
 }
 
 interface GroupPlace extends StoredPosition {
-  /** Index of the newest entry that changed the group's committed offset. */
+  /** Index of the newest log entry that changed the consumer group's committed offset. */
   readonly index: number;
 }
 
@@ -43,11 +43,11 @@ export class StoredTopic {
   readonly #topics = new Map<number, TopicFacts>();
   /** Committed offsets by topic id, then by partition and group. */
   readonly #groups = new Map<number, Map<string, GroupPlace>>();
-  /** The last index that the base snapshot includes. Older commands about groups are ignored. */
+  /** The last log index that the base snapshot includes. Older commands about consumer groups are ignored. */
   readonly #baseIndex: number;
   readonly #topicId: number | undefined;
 
-  /** Reads all commands of the log. Throws `FileError`. */
+  /** Reads all commands of the log in a backup. Throws `FileError`. */
   constructor(files: SalvageableFiles, name: string, { applied, offer }: BackupHead) {
     this.#baseIndex = offer.base?.lastIndex ?? 0;
     this.#salvage = new Salvage(files, {
@@ -58,17 +58,17 @@ export class StoredTopic {
     this.#topicId = [...this.#topics].find(([, topic]) => topic.name === name)?.[0];
   }
 
-  /** The topic's properties; undefined if there is no topic of this name. */
+  /** The topic's properties; undefined if the backup has no topic with the requested name. */
   get facts(): Omit<TopicFacts, "name"> | undefined {
     return this.#topics.get(this.#topicId ?? 0);
   }
 
-  /** Names of all topics. */
+  /** Names of all topics in the backup. */
   get names(): readonly string[] {
     return [...this.#topics.values()].map(({ name }) => name).sort();
   }
 
-  /** All intact records; those of a partition come in the order of their offsets. Throws `FileError`. */
+  /** Yields all intact records of the topic, in offset order within each partition. Throws `FileError`. */
   *records(): Generator<StoredRecord> {
     const cursor = new RecordCursor();
     for (const chunk of this.#salvage.records()) {
@@ -89,7 +89,7 @@ export class StoredTopic {
     }
   }
 
-  /** The topic's missing records. Complete after `records` has finished. */
+  /** The topic's records that are damaged or missing in the backup. The list is complete after `records` has finished. */
   get missing(): readonly MissingRecords[] {
     return this.#salvage.missing.filter(({ topicId }) => topicId === this.#topicId);
   }

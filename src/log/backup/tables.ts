@@ -1,5 +1,5 @@
-// Backups of a log with damaged files. They include the indexes and state deltas of complete files, so that a restored node has
-// lost only the damaged records, like the node that was backed up.
+// Backups of a log with damaged files. They include the indexes and state deltas of sealed segments and archives, so that
+// a restored node has lost only the damaged records, like the node that was backed up.
 
 import type { FileError, Files, ReadableFiles } from "../disk.ts";
 import { type FileKind, fileName } from "../format/files.ts";
@@ -9,7 +9,7 @@ import type { OfferedFile, OfferedFiles } from "../offered-files.ts";
 import { verifyBase } from "../state/state-file.ts";
 import type { BackupHead } from "./format.ts";
 
-/** The indexes of complete files, and the deltas that the base snapshot does not include. */
+/** Lists the index files of a log's sealed segments and archives, and the state deltas that the base snapshot does not include. */
 export function tablesOf(
   files: Pick<Files, "size">,
   { segments, archives, base }: OfferedFiles,
@@ -28,7 +28,7 @@ export function tablesOf(
   ];
 }
 
-/** Accepts a damaged file if its index and state delta are intact. Throws `damage` if they are not. */
+/** Accepts a damaged segment or archive of a backup if its index and state delta are intact. Throws `damage` if they are not. */
 export function doWithout(
   files: ReadableFiles,
   { offer, clusterId }: BackupHead,

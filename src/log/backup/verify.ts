@@ -14,17 +14,17 @@ import { BACKUP_PIECE_BYTES, type BackupHead, partsOf } from "./format.ts";
 import { type FindBackup, type PartsVisitor, readParts, type StoredBackup } from "./reader.ts";
 import { doWithout } from "./tables.ts";
 
-/** A backup that can be restored. */
+/** The result of verifying a backup that can be restored. */
 export interface VerifiedBackup {
   readonly head: BackupHead;
-  /** Records that were damaged on the node; none in a backup that does not allow damage. */
+  /** Records that were already damaged on the backed-up node; none in a backup that does not allow damage. */
   readonly missing: readonly MissingRecords[];
 }
 
 /**
  * Reads a whole backup twice: first the checksums of its pieces, then the records and state inside. Throws `FileError`
  * (`damaged`) with the file and position of the first damage that prevents a restore.
- * @param find Undefined: does not verify the parts that are in earlier backups.
+ * @param find Finds earlier backups. If undefined, the files stored in them are not verified.
  * @param progress Called repeatedly with the number of bytes read so far.
  */
 export function verifyBackup(
@@ -37,7 +37,7 @@ export function verifyBackup(
   return { head, missing: isWhole ? [] : missingIn(files) };
 }
 
-/** Reads a whole backup, and makes its parts readable as files. Throws `FileError` as `readParts` does. */
+/** Reads a whole backup, and gives random access to the files inside it. Throws `FileError` as `readParts` does. */
 export function openBackup(
   backup: StoredBackup,
   find: FindBackup | undefined,
@@ -47,7 +47,7 @@ export function openBackup(
   return { head: readParts(backup, find, files, progress), files };
 }
 
-/** The records that are missing in the files of a log. Reads all files twice. Throws `FileError`. */
+/** Finds the records that are missing from the files of a log. Reads all files twice. Throws `FileError`. */
 export function missingIn(files: SalvageableFiles): readonly MissingRecords[] {
   const salvage = new Salvage(files);
   for (const _ of salvage.records());
@@ -61,7 +61,7 @@ interface PlacedPart {
   readonly pieces: number[];
 }
 
-/** The parts of a backup as files, which can be read at any position. */
+/** The files inside a stored backup, which can be read at any position. */
 class BackupParts implements SalvageableFiles, PartsVisitor {
   #parts: readonly OfferedFile[] = [];
   readonly #files = new Map<string, PlacedPart>();
@@ -112,7 +112,7 @@ class BackupParts implements SalvageableFiles, PartsVisitor {
 }
 
 /**
- * Verifies the checksums of all records and of all items of saved state, in the parts that are available. Throws `FileError`
+ * Verifies the checksums of all records and of all items of saved state, in the available files of a backup. Throws `FileError`
  * at the first damage that prevents a restore.
  * @returns Whether nothing is damaged.
  */

@@ -1,6 +1,6 @@
-// Archives: live records that were moved out of segments, so that the segments can be removed. Chunks of one partition are
-// adjacent, in the order of their offsets. Each chunk has its own entry with checksums, so the same code reads archives and
-// segments. An archive contains no other commands, and is not replayed at start.
+// Archives: live records that were moved out of segments, so that the segments can be removed. Chunks (record batches) of
+// one partition are adjacent, in the order of their offsets. Each chunk has its own entry with checksums, so the same code
+// reads archives and segments. An archive contains no other commands, and is not replayed at start.
 
 import { isZero, viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
@@ -27,8 +27,8 @@ import {
 } from "./segment.ts";
 import { type EntryVisitor, verifyChunks } from "./segment-scan.ts";
 
-const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
-const MAGIC_HIGH = 0x48_43_52_41; // "ARCH"
+const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an archive file's magic number "AYDEARCH".
+const MAGIC_HIGH = 0x48_43_52_41; // "ARCH": the second half of an archive file's magic number "AYDEARCH".
 const HEADER_BYTES = 56;
 
 /** Overhead in bytes of one chunk of records in an archive, assuming maximum padding. */
@@ -57,13 +57,13 @@ export function encodeArchiveHeader(
   return header;
 }
 
-/** Bytes that a chunk with this many bytes of records takes in an archive. */
+/** Size in bytes that a record batch with `dataBytes` bytes of records takes in an archive file. */
 export const keptBytes = (dataBytes: number): number => entryBytes(dataBytes, CHUNK_COMMAND_BYTES);
 
-/** Bytes that a scan of a whole archive reads at a time. */
+/** Size of each read while a whole archive file is scanned. */
 const SCAN_BYTES = 1 << 20;
 
-/** Reads and verifies a whole archive. Throws `FileError` if it is damaged. */
+/** Reads and verifies a whole archive (a file of records that compaction kept). Throws `FileError` if it is damaged. */
 export function scanArchive(
   files: ReadableFiles,
   archive: { readonly sequence: number; readonly clusterId: string; readonly validBytes: number },
@@ -76,7 +76,7 @@ export function scanArchive(
   const head = new Uint8Array(SEGMENT_DATA_START);
   const count = files.size(name) === undefined ? 0 : files.read(name, 0, head);
   const wanted = encodeArchiveHeader(sequence, validBytes, clusterId);
-  // The sequence number is not compared: a copy of the archive, for example from another node, has another one.
+  // The archive header's sequence number is not compared: a copy of the archive, for example from another node, has a different number.
   if (count < head.length || !isSameHeader(head, wanted)) throw at(0, "no valid header");
   const header = newEntryHeader();
   const commands = new CommandCursor();
@@ -127,7 +127,7 @@ function isKeptChunk(
   return commands.next() && commands.kind === COMMAND.chunk;
 }
 
-/** A buffer over a file. It reads ahead while the requests are sequential, and only the requested bytes when they jump. */
+/** A read buffer for a file. It reads ahead while the reads are sequential, and only the requested bytes when they jump. */
 export class SourceWalk {
   bytes: Uint8Array;
   view: DataView;
@@ -147,7 +147,7 @@ export class SourceWalk {
     this.view = viewOf(this.bytes);
   }
 
-  /** Loads `count` bytes from `position`. Throws `FileError` if the file ends before. */
+  /** Loads `count` bytes of the file from `position` into the read buffer. Throws `FileError` if the file is too short. */
   need(position: number, count: number): void {
     const at = position - this.#start;
     if (at < 0 || at + count > this.#filled) {
@@ -164,7 +164,7 @@ export class SourceWalk {
   }
 }
 
-/** A chunk that is written to an archive. */
+/** A record batch (chunk) that compaction keeps and writes to an archive file. */
 export interface KeptChunk {
   readonly key: number;
   readonly baseOffset: number;
@@ -176,7 +176,7 @@ export interface KeptChunk {
   readonly timestampMs: number;
 }
 
-/** Writes the entry of a chunk around its records, which are already in place. Returns its length. */
+/** Encodes an archive entry around a record batch whose bytes are already in the buffer. Returns the entry's length. */
 export function putKept(
   into: Uint8Array,
   view: DataView,
@@ -229,8 +229,8 @@ export function encodeKept(key: number, slices: readonly StoredSlice[]): Uint8Ar
 }
 
 /**
- * Verifies chunks from an archive that continue a partition at `offset`, and returns the offset after them. The first chunk
- * may begin before `offset`. Undefined if they are not valid, or of another partition.
+ * Verifies record batches in archive format that must continue a partition at `offset`, and returns the offset after them.
+ * The first batch may begin before `offset`. Returns undefined if they are not valid, or belong to another partition.
  */
 export function endOfKept(bytes: Uint8Array, key: number, offset: number): number | undefined {
   const view = viewOf(bytes);
@@ -250,7 +250,7 @@ export function endOfKept(bytes: Uint8Array, key: number, offset: number): numbe
   return next;
 }
 
-/** Builds the index of an archive by reading it. Throws `FileError` if the archive is damaged. */
+/** Builds the offset index of an archive file by reading the archive. Throws `FileError` if the archive is damaged. */
 export function indexArchive(
   files: Files,
   archive: { readonly sequence: number; readonly clusterId: string; readonly validBytes: number },

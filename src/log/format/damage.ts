@@ -3,14 +3,14 @@
 import { FatalError } from "../../lib/fatal.ts";
 import { type FileError, isUnreadable } from "../disk.ts";
 
-/** The error for a log that is damaged in its durable part. */
+/** Creates the fatal error for a log whose synced data is corrupt. */
 export const corrupt = (message: string): FatalError =>
   new FatalError(
     "log_corrupt",
     `${message}. Nothing was changed. To see the damage, run ayder inspect; for what to do, see ayder docs recovery`,
   );
 
-/** Runs a part of the start. Data that the disk cannot read counts as damaged, like data with a wrong checksum. */
+/** Runs a step of the node's startup. Data that the disk cannot read is reported as corruption, like data with a wrong checksum. */
 export function withDamage<T>(act: () => T): T {
   try {
     return act();
@@ -26,7 +26,7 @@ export function withDamage<T>(act: () => T): T {
  */
 export function writeFailed(act: string, error: FileError): FatalError {
   const message = `${act}: ${error.message}`;
-  // The node never accesses a file that it has removed, so another program must have removed this one.
+  // The node never accesses a file that it has removed, so another program must have removed the missing file.
   if (error.kind === "not_found")
     return new FatalError(
       "data_unusable",
@@ -37,5 +37,5 @@ export function writeFailed(act: string, error: FileError): FatalError {
   return new FatalError(reason, message, { cause: error });
 }
 
-/** The error for a directory that cannot be used as it is. */
+/** Creates the fatal error for a data directory that the node cannot use as it is. */
 export const unusable = (message: string): FatalError => new FatalError("data_unusable", message);

@@ -14,9 +14,9 @@ export interface SealedSegment {
   readonly lastTerm: number;
   readonly lastChecksum: number;
   readonly lastTimestampMs: number;
-  /** Checksum of the entry that precedes the segment. Stored here because the previous segment may have been deleted. */
+  /** Checksum of the log entry that precedes the segment. The manifest stores it because the previous segment may have been deleted. */
   readonly previousChecksum: number;
-  /** The first index of each term in the segment, as `[index, term]`, oldest first, beginning with its first entry. */
+  /** The first log index of each Raft term in the segment, as `[index, term]`, oldest first, beginning with the segment's first entry. */
   readonly terms: readonly (readonly [number, number])[];
   /** Length of the segment's valid part. Bytes after it are never read. */
   readonly validBytes: number;
@@ -24,19 +24,16 @@ export interface SealedSegment {
   readonly isDerived: boolean;
 }
 
-/**
- * Sorts by the entries that segments contain. A segment without entries comes before the next one, which begins with the
- * same index.
- */
+/** Sorts segments by the log entries that they contain. An empty segment comes before its successor, which begins with the same index. */
 export const inLogOrder = (segments: readonly SealedSegment[]): SealedSegment[] =>
   [...segments].sort(
     (left, right) => left.firstIndex - right.firstIndex || left.lastIndex - right.lastIndex,
   );
 
-/** An archive: records that were moved out of reclaimed segments. It contains no other commands. */
+/** The manifest's description of an archive: a file of records that compaction moved out of segments. It contains no other commands. */
 export interface ArchiveFile {
   readonly sequence: number;
-  /** The archive's records come from entries in this range. Not every entry of the range has records here. */
+  /** The range of log indexes from which the archive's records come. Not every entry of the range has records in the archive. */
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly validBytes: number;
@@ -49,7 +46,7 @@ export interface BaseFile {
   readonly bytes: number;
 }
 
-/** The list of all files that belong to the log. No other file is used. */
+/** The manifest: the list of all files that belong to the log. The node uses no other file. */
 export interface Manifest {
   readonly format: number;
   /** The lowest file sequence number that has never been used. */
@@ -58,27 +55,27 @@ export interface Manifest {
   readonly segments: readonly SealedSegment[];
   /** The archives (files with the records that compaction kept), in log order. Uncompacted segments may lie between them. */
   readonly archives: readonly ArchiveFile[];
-  /** The last compacted entry. The log has every later entry. Of the compacted entries, only records remain. */
+  /** The last compacted log entry. The log has every later entry. Of the compacted entries, only records remain. */
   readonly compacted: ChainEnd | null;
   /**
-   * Files with log entries that are not in `segments` have at least this sequence number. Older ones were dropped with their
-   * entries.
+   * The lowest sequence number that an unsealed segment can have. Older segment files that `segments` does not list were
+   * dropped with their entries.
    */
   readonly openFrom: number;
   /**
-   * Files with log entries that `segments` does not list: full ones without an index, the active one, and the spare. Each is
-   * listed here before its first entry is written, so that a start notices a missing one. Empty in manifests of versions
-   * without this field.
+   * Sequence numbers of the segment files that `segments` does not list: full ones without an index, the active one, and
+   * the preallocated next one. Each is listed here before its first entry is written, so that a start notices a missing
+   * one. Empty in manifests of versions without this field.
    */
   readonly open: readonly number[];
   readonly base: BaseFile | null;
   /** Sequence numbers of files that are incomplete or no longer needed. Recovery deletes them. */
   readonly incoming: readonly number[];
-  /** Description of damage that was found. A node does not start while it is set. */
+  /** Description of corruption that was found in the log. A node does not start while its manifest has this field set. */
   readonly damage: string | null;
 }
 
-/** The manifest of an empty directory. */
+/** The manifest (list of log files) of an empty data directory. */
 export const EMPTY_MANIFEST: Manifest = {
   format: FORMAT_VERSION,
   nextSequence: 1,
@@ -92,7 +89,7 @@ export const EMPTY_MANIFEST: Manifest = {
   damage: null,
 };
 
-/** The last entry of a segment. */
+/** Returns the index, term, checksum and time of a sealed segment's last log entry. */
 export const endOf = (segment: SealedSegment): ChainEnd => ({
   index: segment.lastIndex,
   term: segment.lastTerm,
@@ -100,24 +97,24 @@ export const endOf = (segment: SealedSegment): ChainEnd => ({
   timestampMs: segment.lastTimestampMs,
 });
 
-/** Reads the manifest. Throws if it notes damage. */
+/** Reads the manifest of a data directory. Throws if the manifest says that the log is corrupt. */
 export function readManifest(files: Files): Manifest {
   const manifest = manifestOf(files);
   if (manifest.damage !== null) throw corrupt(`Cannot start on a damaged log: ${manifest.damage}`);
   return manifest;
 }
 
-/** Reads the manifest, even if it notes damage. Throws `FatalError` if it is missing or damaged. */
+/** Reads the manifest, even if it says that the log is corrupt. Throws `FatalError` if the manifest itself is missing or damaged. */
 export function manifestOf(files: Files): Manifest {
   const bytes = readWhole(files, MANIFEST_FILE);
   const read = bytes && (decodeChecked(bytes) as Manifest | undefined);
   if (read === undefined)
     throw unusable(`Cannot read ${MANIFEST_FILE}: it is missing, or its checksum does not match`);
-  // Manifests of earlier versions have fewer fields.
+  // Manifests of earlier Ayder versions have fewer fields: fill in defaults.
   return { ...EMPTY_MANIFEST, ...read };
 }
 
-/** Names of files that are missing, although the manifest says that they contain entries. */
+/** Names of the unsealed segment files that are missing, although the manifest says that they contain log entries. */
 export const missingFiles = (files: Files, { open, openFrom }: Manifest): readonly string[] =>
   open
     .filter((sequence) => sequence >= openFrom)

@@ -8,20 +8,20 @@ import { type Membership, parseMembership } from "../../model/cluster.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
 import { FORMAT_VERSION } from "./files.ts";
 
-/** Names of the metadata files. */
+/** Names of the metadata files in the data directory. */
 export const META_FILE = "meta.json";
 /** Marker file of a node that has moved its data to `quarantine/` and has not re-synced. Distinguishes it from a new node. */
 export const SET_ASIDE_FILE = "set-aside";
 export const MANIFEST_FILE = "manifest";
 export const STATE_FILE = "state";
 
-/** The identity of a node. Written when the directory is created, when the node joins a cluster, and after a loss of data. */
+/** The identity of a node. Written when its data directory is created, when the node joins a cluster, and after a loss of data. */
 export interface Meta {
   readonly format: number;
   readonly nodeId: string;
   /** Id of the node's cluster, 32 hexadecimal digits; empty until the node belongs to a cluster. */
   readonly clusterId: string;
-  /** Id of this copy of the data, 32 hex digits. Chosen anew for an empty directory, and when acknowledged data is lost. */
+  /** Id of this node's copy of the data, 32 hex digits. Chosen anew for an empty data directory, and when acknowledged data is lost. */
   readonly incarnation: string;
 }
 
@@ -58,25 +58,27 @@ export interface HardState {
   /** The node that this node voted for in `term`; empty if it has not voted. */
   readonly vote: string;
   readonly commitIndex: number;
-  /** Index of the entry that set the applied membership; 0 if the membership was set when the cluster was formed. */
+  /** Index of the log entry that set the applied cluster membership; 0 if the membership was set when the cluster was formed. */
   readonly configurationIndex: number;
   readonly membership: Membership;
   /**
-   * The durable index of each member's log, as far as known, in the order of `membership.members`. Left out if it does not
-   * fit.
+   * The last durable log index of each cluster member, as far as known, in the order of `membership.members`. Left out if
+   * it does not fit into a slot of the `state` file.
    */
   readonly positions?: readonly number[] | undefined;
-  /** `nextSequence` of the newest durable manifest when this state was saved. A manifest with a lower value is stale. */
+  /** `nextSequence` of the newest durable manifest when this Raft state was saved. A manifest with a lower value is stale. */
   readonly manifestSequence?: number | undefined;
 }
 
-const STATE_MAGIC = 0x54_41_54_53; // "STAT"
+const STATE_MAGIC = 0x54_41_54_53; // "STAT": the magic number of each slot in the Raft state file.
 /** Each of the two slots of the `state` file has its own page, so that an interrupted write damages only one of them. */
 export const STATE_SLOT_BYTES = 4096;
 const STATE_TEXT_START = 40;
 
 /**
- * 0 magic u32 | 4 checksum u32 of the rest | 8 counter u64 | 16 term u64 | 24 commit index u64 | 32 text length u32 | 36 version u32
+ * Encodes a slot of the Raft state file.
+ *
+ *  0 magic u32 | 4 checksum u32 of the rest | 8 counter u64 | 16 term u64 | 24 commit index u64 | 32 text length u32 | 36 version u32
  * 40 JSON text: vote, configuration index, membership, positions of its members
  */
 export function encodeStateSlot(counter: number, state: HardState): Uint8Array {

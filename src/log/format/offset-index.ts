@@ -1,6 +1,6 @@
 // The sparse index of one segment: which partitions have records in it, and from where to search for an offset. Each
-// partition has a point at its first chunk, and another one whenever 256 KiB of the segment have been written since its last
-// point. The index is in memory while the segment grows, and then in an `.index` file.
+// partition has an index point at its first chunk (record batch), and another one whenever 256 KiB of the segment have
+// been written since its last point. The index is in memory while the segment grows, and then in an `.index` file.
 //
 // header 48 | directory, sorted by topic and partition, 64 each | points, 32 each | checksum u32
 //
@@ -17,23 +17,23 @@ import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { FORMAT_VERSION } from "./files.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader } from "./segment.ts";
 
-const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
-const MAGIC_HIGH = 0x58_44_4e_49; // "INDX"
+const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an index file's magic number "AYDEINDX".
+const MAGIC_HIGH = 0x58_44_4e_49; // "INDX": the second half of an index file's magic number "AYDEINDX".
 const HEADER_BYTES = 48;
 const DIRECTORY_BYTES = 64;
 const POINT_BYTES = 32;
 
-/** Distance between two index points of a partition, in bytes of the log. */
+/** Distance between two points of a partition in a segment's sparse index, in bytes of the log. */
 export const POINT_SPACING_BYTES = 256 * 1024;
 
-/** Limit of partitions per topic. The key of a partition is topic id × this + partition. */
+/** Maximum number of partitions per topic. A partition's numeric key is topic id × this limit + partition number. */
 export const PARTITIONS_PER_TOPIC_MAX = 256;
 
-/** Combines topic and partition into one number. */
+/** Combines a topic id and a partition number into one number, the partition key. */
 export const partitionKey = (topicId: number, partition: number): number =>
   topicId * PARTITIONS_PER_TOPIC_MAX + partition;
 
-/** The records of one partition in one segment. */
+/** The offset range, size and timestamps of one partition's records in one segment. */
 export interface PartitionRange {
   readonly key: number;
   readonly firstOffset: number;
@@ -49,7 +49,7 @@ export interface PartitionRange {
 /** A point of the sparse index: the log entry that contains `baseOffset`. Scans for this or later offsets start there. */
 export interface IndexPoint {
   readonly baseOffset: number;
-  /** Position of the entry in its segment. */
+  /** Byte position in the segment of the log entry to which this index point refers. */
   readonly position: number;
   readonly timestampMs: number;
   /** Stored bytes of the partition in this segment before this index point. */
@@ -67,32 +67,32 @@ interface GrowingRange {
   readonly points: IndexPoint[];
 }
 
-/** The interface of an index, in memory or in a file. */
+/** The interface of a segment's sparse offset index, in memory or in a file. */
 export interface SegmentIndex {
   /** Every partition with records in the segment, in no particular order. */
   ranges(): Iterable<PartitionRange>;
   range(key: number): PartitionRange | undefined;
-  /** The last index point at or before `offset`; undefined when the partition has no record in the segment. */
+  /** A partition's last point in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
   find(key: number, offset: number): IndexPoint | undefined;
-  /** The first index point after `offset`; undefined if the partition has none. */
+  /** A partition's first point in the segment's sparse index after `offset`; undefined if there is none. */
   findAfter(key: number, offset: number): IndexPoint | undefined;
-  /** The last index point whose time is at most `timestampMs`, or else the first point. */
+  /** A partition's last point in the segment's sparse index whose time is at most `timestampMs`, or else its first point. */
   findTime(key: number, timestampMs: number): IndexPoint | undefined;
-  /** The last index point with at most `bytes` stored bytes of the partition before it, or else the first point. */
+  /** A partition's last point in the sparse index with at most `bytes` of the partition's stored bytes before it, or else its first point. */
   findBytes(key: number, bytes: number): IndexPoint | undefined;
 }
 
-/** The index of a segment that is being written or read. */
+/** The in-memory offset index of a segment, built while the segment is written or scanned. */
 export class GrowingIndex implements SegmentIndex {
   readonly #ranges = new Map<number, GrowingRange>();
   readonly #cursor = new CommandCursor();
-  /** Positions in the segment of the last damage of any kind, and of the last unreadable entry; -1: none. */
+  /** Byte positions in the segment of the last damage of any kind, and of the last unreadable log entry; -1 if there is none. */
   #damagedAt = -1;
   #unreadableAt = -1;
-  /** Called when a partition gets its first chunk in the segment. */
+  /** Called when a partition gets its first record batch in the segment. */
   onFirst: (key: number, firstOffset: number) => void = () => undefined;
 
-  /** Adds one entry. Entries must come in log order. */
+  /** Adds the record batches of one log entry to the segment's offset index. Entries must come in log order. */
   addEntry(
     bytes: Uint8Array,
     view: DataView,
@@ -165,8 +165,8 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   /**
-   * Notes a damaged place in the segment. After it each partition gets a point, so that a read that reaches the damage knows
-   * where to continue.
+   * Notes a damaged position in the segment. After it, each partition gets a new index point, so that a read that reaches
+   * the damage knows where to continue.
    * @param isUnreadable Whether entries are lost there, so that partitions may continue at later offsets. Otherwise only
    *   records are damaged.
    */
@@ -175,7 +175,7 @@ export class GrowingIndex implements SegmentIndex {
     if (isUnreadable) this.#unreadableAt = position;
   }
 
-  /** Adds offsets whose records are lost. A read of them goes to `position`, where no entry can be read, so it fails there. */
+  /** Indexes offsets whose records are lost. They point to `position`, where no log entry can be read, so a read of them fails. */
   addLost(key: number, from: number, to: number, position: number, timestampMs: number): void {
     const range = this.#rangeOf(key, from, timestampMs);
     assert(
@@ -189,8 +189,8 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   /**
-   * Removes an entry that was dropped from the end of the log. All entries after it must be removed too, in any order. Times
-   * are not corrected: if a range seems newer than it is, its records are only kept longer.
+   * Removes a truncated log entry from the segment's offset index. All later entries must be removed too, in any order.
+   * Timestamps are not corrected: if a partition's records seem newer than they are, retention only keeps them longer.
    */
   removeEntry(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
     const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
@@ -232,7 +232,7 @@ export class GrowingIndex implements SegmentIndex {
     return lastPoint(this.#ranges.get(key)?.points, (point) => point.bytesBefore <= bytes);
   }
 
-  /** Encodes the `.index` file. */
+  /** Encodes the segment's offset index as the contents of an `.index` file. */
   encode(sequence: number, clusterId: string): Uint8Array {
     const ranges = [...this.#ranges.values()].sort((left, right) => left.key - right.key);
     const points = ranges.reduce((sum, range) => sum + range.points.length, 0);
@@ -292,7 +292,7 @@ function lastPoint(
   return points[Math.max(0, low - 1)];
 }
 
-/** The index of a sealed segment, read in place: `bytes` is usually a memory-mapped file. */
+/** The offset index of a sealed segment, read in place: `bytes` is usually a memory-mapped file. */
 export class IndexFile implements SegmentIndex {
   readonly #view: DataView;
   readonly #entries: number;
@@ -385,7 +385,7 @@ export class IndexFile implements SegmentIndex {
       : -1;
   }
 
-  /** The last index point whose 64-bit field `field` is at most `wanted`, or else the first point. */
+  /** A partition's last point in the sparse index whose 64-bit field `field` is at most `wanted`, or else its first point. */
   #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
     const directory = this.#directoryAt(key);
     if (directory < 0) return undefined;
@@ -394,7 +394,7 @@ export class IndexFile implements SegmentIndex {
     return this.#pointAt(Math.max(first, this.#behind(first, end, field, wanted) - 1));
   }
 
-  /** The first of the points `[first, end)` whose 64-bit field `field` is above `wanted`, or else `end`. */
+  /** Finds the first of the index points `[first, end)` whose 64-bit field `field` is above `wanted`; returns `end` if there is none. */
   #behind(first: number, end: number, field: number, wanted: number): number {
     let low = first;
     let high = end;
@@ -419,7 +419,7 @@ export class IndexFile implements SegmentIndex {
   }
 }
 
-/** Adapts the index of a file that was copied into the directory of another cluster; undefined if it is damaged. */
+/** Rewrites the index of a segment or archive that was copied into another cluster's data directory; undefined if the index is damaged. */
 export function renamedIndex(
   index: Uint8Array,
   oldSequence: number,

@@ -1,5 +1,5 @@
 // Reads a segment frame by frame and entry by entry, and verifies everything. Used at start, by the job that writes index and
-// state delta, and by `ayder inspect`. It only reports what it finds; the callers decide what follows.
+// state delta, and by `ayder inspect`. It only reports what it finds; the callers decide how to react.
 
 import { assert } from "../../lib/assert.ts";
 import { isZero, viewOf } from "../../lib/bytes.ts";
@@ -26,8 +26,8 @@ import {
 } from "./segment.ts";
 
 /**
- * Called with each verified entry, which is complete in `bytes` from `at`, and at `position` of its file. Valid during the
- * call.
+ * Callback for each verified log entry of a scan. The whole entry is in `bytes` from `at`, and at `position` of its file.
+ * The bytes are valid only during the call.
  */
 export type EntryVisitor = (
   bytes: Uint8Array,
@@ -41,19 +41,19 @@ export type EntryVisitor = (
 export interface ScanResult {
   /** Position at which the valid part of the segment ends. */
   readonly position: number;
-  /** Position of the last valid write frame; the start of the scan if there is none. */
+  /** Position of the segment's last valid write frame (header of one disk write); the start of the scan if there is none. */
   readonly lastFrame: number;
   readonly chain: ChainEnd;
-  /** Index of the first valid entry, 0 when there was none. */
+  /** Index of the first valid log entry that the segment scan found; 0 if there was none. */
   readonly firstIndex: number;
-  /** Highest `synced_index` of a valid frame. */
+  /** The highest log index that a valid write frame (header of one disk write) in the segment reports as synced. */
   readonly syncedIndex: number;
   readonly entries: number;
-  /** What is wrong at `position`; undefined if the valid part is followed by zeros, or reaches the requested end. */
+  /** Why the segment is invalid from `position` on; undefined if the valid part is followed by zeros, or reaches the requested end. */
   readonly fault: string | undefined;
 }
 
-/** A part of a file in memory, which moves forward during a scan. */
+/** A buffer that holds a part of a file, and slides forward while the file is scanned. */
 export class Window {
   bytes: Uint8Array;
   view: DataView;
@@ -69,7 +69,7 @@ export class Window {
     this.view = viewOf(this.bytes);
   }
 
-  /** Loads `count` bytes from `position` if necessary, and returns where they begin in `bytes`; -1 if the file ends before. */
+  /** Buffers `count` bytes of the file from `position` if necessary. Returns where they begin in `bytes`; -1 if the file is too short. */
   need(position: number, count: number): number {
     const at = position - this.#start;
     if (at >= 0 && at + count <= this.#filled) return at;
@@ -78,13 +78,13 @@ export class Window {
     }
     this.#start = position;
     this.#filled = this.#files.read(this.#name, position, this.bytes);
-    // Each refill gets a new view, because readers take `view.byteLength` as the end of the data.
+    // Each refill of the buffer gets a new `DataView`, because readers take `view.byteLength` as the end of the data.
     this.view = new DataView(this.bytes.buffer, 0, this.#filled);
     return count <= this.#filled ? 0 : -1;
   }
 }
 
-/** Bytes that a scan reads at a time. */
+/** Size of each read while a segment file is scanned. */
 export const PIECE_BYTES = 1 << 20;
 
 /** Size of the buffer for a scan over `bytes` of a file. */
@@ -92,7 +92,7 @@ const pieceBytes = (bytes: number): number => Math.min(PIECE_BYTES, Math.max(0, 
 
 /**
  * Verifies the segment `name` from `from` to `end`.
- * @param options.chain The entry that the first one must follow.
+ * @param options.chain The log entry that must precede the first scanned entry.
  * @param options.end The valid length from the manifest, or else the size of the file.
  */
 export function scanSegment(
@@ -142,7 +142,7 @@ export function scanSegment(
     }
     const writeEnd = Math.min(position + FRAME_BYTES + frame.entryBytes, options.end);
     lastFrame = position;
-    // The frame is valid even if its write is incomplete: recovery may have cut off the torn end of that write.
+    // A write frame (header of one disk write) is valid even if its entries are incomplete: recovery may have cut off a torn write.
     position += FRAME_BYTES;
     while (position < writeEnd) {
       at = window.need(position, ENTRY_HEADER_BYTES);
@@ -173,7 +173,7 @@ export function scanSegment(
 }
 
 /**
- * Visits the entries in `[from, end)` of a file that was valid when it was written. Verifies headers and commands, not
+ * Visits the log entries in `[from, end)` of a file that was valid when it was written. Verifies headers and commands, not
  * records. Throws `FatalError` if the disk returns other bytes or cannot read them.
  */
 export function visitEntries(
@@ -211,7 +211,7 @@ export function visitEntries(
   }
 }
 
-/** Whether the checksums of all chunks in a verified entry match, and the chunks make up exactly its data. */
+/** Whether the checksums of all record batches in a verified log entry match, and the batches exactly fill the entry's data section. */
 export function verifyChunks(
   bytes: Uint8Array,
   view: DataView,
@@ -268,7 +268,7 @@ export function isZeroFrom(files: ReadableFiles, name: string, from: number, end
   return true;
 }
 
-/** The part of a segment in which to search for write frames. */
+/** The part of a damaged segment in which to search for write frames (headers of disk writes). */
 export interface FrameSearch {
   readonly name: string;
   readonly salt: number;
@@ -277,8 +277,9 @@ export interface FrameSearch {
 }
 
 /**
- * Finds write frames in a damaged segment, by trying every eighth byte. A frame contains the segment's salt and its own
- * position, so records cannot be mistaken for one. Each result is valid until the next one is requested.
+ * Finds write frames (headers of disk writes) in a damaged segment, by trying every eighth byte. A frame contains the
+ * segment's salt and its own position, so records cannot be mistaken for one. Each result is valid until the next one is
+ * requested.
  */
 export function* findFrames(files: ReadableFiles, where: FrameSearch): Generator<WriteFrame> {
   const { name, salt } = where;
@@ -298,7 +299,7 @@ export function* findFrames(files: ReadableFiles, where: FrameSearch): Generator
   }
 }
 
-/** The highest synced and committed indexes that the write frames in a part of a segment state. */
+/** Returns the highest synced and committed log indexes recorded in the write frames (headers of disk writes) of a part of a segment. */
 export function findMarks(
   files: ReadableFiles,
   where: FrameSearch,

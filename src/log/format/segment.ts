@@ -7,11 +7,11 @@ import { FORMAT_VERSION } from "./files.ts";
 
 /** Position of the first write frame in a segment. The page before it is reserved for the segment header. */
 export const SEGMENT_DATA_START = 4096;
-const SEGMENT_MAGIC_LOW = 0x45_44_59_41; // "AYDE"
-const SEGMENT_MAGIC_HIGH = 0x47_45_53_52; // "RSEG"
+const SEGMENT_MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a segment file's magic number "AYDERSEG".
+const SEGMENT_MAGIC_HIGH = 0x47_45_53_52; // "RSEG": the second half of a segment file's magic number "AYDERSEG".
 const SEGMENT_HEADER_BYTES = 56;
 
-/** The header of a segment. */
+/** The header at the start of a segment file of the log. */
 export interface SegmentHeader {
   readonly sequence: number;
   readonly salt: number;
@@ -21,6 +21,8 @@ export interface SegmentHeader {
 }
 
 /**
+ * Encodes a segment header.
+ *
  *  0 magic u64 | 8 version u32 | 12 salt u32 | 16 sequence u64 | 24 file bytes u64 | 32 cluster id 16 | 48 zero u32
  * 52 checksum u32 of the 52 bytes before
  */
@@ -38,7 +40,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** Decodes a header. Returns a text with the reason if it is not valid. */
+/** Decodes the header of a segment file. If the header is not valid, returns the reason as a string. */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return "shorter than a header";
   if (isZero(bytes.subarray(0, SEGMENT_HEADER_BYTES))) return "empty";
@@ -62,30 +64,32 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
 
 /** Size of a write frame, the header that precedes the entries of each disk write. */
 export const FRAME_BYTES = 56;
-const FRAME_MAGIC = 0x4d_41_52_46; // "FRAM"; no multiple of eight, so never the length of an entry.
+const FRAME_MAGIC = 0x4d_41_52_46; // "FRAM": the magic number of a write frame. It is not a multiple of eight, so it cannot be mistaken for a log entry's length.
 
-/** The header of one write. It is local to this node and never sent to a peer. */
+/** The header that precedes the log entries of one disk write in a segment. It is local to this node and never sent to a peer. */
 export interface WriteFrame {
-  /** Position of the frame in its file. */
+  /** Byte position of this write frame (header of one disk write) in its segment file. */
   position: number;
-  /** Bytes of the entries after the frame. */
+  /** Total size in bytes of the log entries in this disk write, which follow its header. */
   entryBytes: number;
   entryCount: number;
-  /** The highest index that this node knew to be durable at the time of the write. */
+  /** The highest log index that this node knew to be durable at the time of this disk write. */
   syncedIndex: number;
-  /** Index of the first entry after the frame; the next index if the frame has no entries. */
+  /** Index of the first log entry in this disk write; the index of the next entry if the write has no entries. */
   firstIndex: number;
-  /** Checksum of the entry before `firstIndex`; 0 if there is none. */
+  /** Checksum of the log entry before `firstIndex`; 0 if there is none. */
   previousChecksum: number;
   /**
-   * The highest index that this node knew to be committed at the time of the write, including entries of this write. At
-   * start, a node may apply entries up to it without asking its peers. Every membership in the log except the last is below
-   * it.
+   * The highest log index that this node knew to be committed at the time of this disk write, including entries of the
+   * write. At start, a node may apply entries up to this index without asking its peers. Every membership entry in the log
+   * except the last is below this index.
    */
   commitIndex: number;
 }
 
 /**
+ * Encodes a write frame, the header of one disk write.
+ *
  *  0 magic u32 | 4 checksum u32 of the rest, seeded with the segment's salt | 8 position u64 | 16 entry bytes u32
  * 20 entry count u32 | 24 synced index u64 | 32 first index u64 | 40 previous checksum u32 | 44 zero u32 | 48 commit index u64
  */
@@ -108,11 +112,14 @@ export function putFrame(
   view.setUint32(at + 4, crc32(bytes.subarray(at + 8, at + FRAME_BYTES), salt), true);
 }
 
-/** Whether the first word of a write frame is at `at`. */
+/** Whether the magic number of a write frame (header of one disk write) is at `at`. */
 export const isFrameAt = (view: DataView, at: number): boolean =>
   view.getUint32(at, true) === FRAME_MAGIC;
 
-/** Reads the frame at `at`, which is at `position` of its file. False: there is none, or it is damaged or belongs elsewhere. */
+/**
+ * Decodes the write frame (header of one disk write) at `at`, read from `position` of its segment. Returns false if there
+ * is none, or it is damaged or belongs elsewhere.
+ */
 export function readFrame(
   bytes: Uint8Array,
   view: DataView,
@@ -146,16 +153,16 @@ export const newFrame = (): WriteFrame => ({
   commitIndex: 0,
 });
 
-/** Bytes of an entry's fixed header. */
+/** Size in bytes of a log entry's fixed header. */
 export const ENTRY_HEADER_BYTES = 56;
-/** Kinds of entry. Archives consist of `kept` entries: each has one chunk of a reclaimed entry. */
+/** Kinds of log entry. Archive files consist of `kept` entries, each with one record batch of a compacted entry. */
 export const ENTRY_KIND = { commands: 1, noOp: 2, kept: 3 } as const;
-/** Limit of an entry in bytes, whatever its length field says: a request of 16 MiB, and the commands that describe it. */
+/** Maximum size of a log entry, whatever its length field says: enough for a request of 16 MiB and the commands that describe it. */
 export const ENTRY_BYTES_MAX = 1 << 26;
 
-/** The fixed header of an entry. */
+/** The fixed-size header of a Raft log entry. */
 export interface EntryHeader {
-  /** Bytes of the whole entry, including padding. */
+  /** Size in bytes of the whole log entry, including padding. */
   bytes: number;
   checksum: number;
   previousChecksum: number;
@@ -184,17 +191,17 @@ export const newEntryHeader = (): EntryHeader => ({
   commandCount: 0,
 });
 
-/** Bytes of an entry with this much data and this many bytes of commands. */
+/** Size in bytes of a log entry with `dataBytes` of records and `commandBytes` of commands. */
 export const entryBytes = (dataBytes: number, commandBytes: number): number =>
   align8(ENTRY_HEADER_BYTES + dataBytes + commandBytes);
 
 /**
+ * Completes a log entry: writes the header, the padding, `bytes` and `checksum`. Data and commands must be in place already.
+ * Records have separate checksums, one per batch, in the commands, so that a reader verifies only what it reads.
+ *
  *  0 bytes u32 | 4 checksum u32 of [8, 56) and the commands | 8 previous entry's checksum u32 | 12 kind u16 | 14 zero u16
  * 16 term u64 | 24 index u64 | 32 timestamp ms u64 | 40 data bytes u32 | 44 command bytes u32 | 48 records u32 | 52 commands u32
  * 56 data | commands | zeros up to a multiple of eight
- *
- * Record bytes have separate checksums, one per chunk, in the commands, so that a reader verifies only what it reads. Writes
- * the header, the padding, `bytes` and `checksum`. Data and commands must be in place already.
  */
 export function sealEntry(
   bytes: Uint8Array,
@@ -233,7 +240,7 @@ function entryChecksum(
     : crc32(bytes.subarray(commandsStart, commandsEnd), head);
 }
 
-/** Reads the entry header at `at`. False: it is not valid, or `view` ends before it does. Does not verify checksums. */
+/** Decodes the log entry header at `at`. Returns false if it is invalid, or if `view` ends too early. Does not verify checksums. */
 export function readEntryHeader(view: DataView, at: number, into: EntryHeader): boolean {
   if (at + ENTRY_HEADER_BYTES > view.byteLength) return false;
   into.bytes = view.getUint32(at, true);
@@ -257,7 +264,7 @@ export function readEntryHeader(view: DataView, at: number, into: EntryHeader): 
   );
 }
 
-/** Whether the checksum over header and commands of the entry at `at` matches. The entry must be completely in `bytes`. */
+/** Whether the checksum over header and commands of the log entry at `at` matches. The entry must be completely in `bytes`. */
 export function verifyEntry(bytes: Uint8Array, at: number, header: EntryHeader): boolean {
   const commandsStart = at + ENTRY_HEADER_BYTES + header.dataBytes;
   return (
@@ -265,7 +272,7 @@ export function verifyEntry(bytes: Uint8Array, at: number, header: EntryHeader):
   );
 }
 
-/** The last entry before a position in the log. The next entry must follow it. */
+/** Identifies the last entry before a position in the log. The next entry must continue this entry's index and checksum chain. */
 export interface ChainEnd {
   readonly index: number;
   readonly term: number;

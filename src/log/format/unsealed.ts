@@ -10,15 +10,15 @@ import { isZeroFrom } from "./segment-scan.ts";
 
 /** The segment files that the manifest does not list as sealed. */
 export interface UnsealedSegments {
-  /** The segments that continue the log, in log order: full ones without an index, the active one and the spare. */
+  /** The unsealed segments, in log order: full ones without an index, the active one, and the preallocated next one. */
   readonly open: SegmentHeader[];
-  /** Names of files that contain only zeros: their preparation was interrupted before the header was written. */
+  /** Names of segment files that contain only zeros: their preallocation was interrupted before the header was written. */
   readonly empty: string[];
-  /** Names of files that another file has replaced, or that belong to another log. */
+  /** Names of segment files that another file has replaced, or that belong to another log. */
   readonly foreign: string[];
 }
 
-/** Sorts the unsealed segment files by their headers. Throws `FatalError` if a header is damaged. */
+/** Classifies the unsealed segment files by their headers, as open, empty or foreign. Throws `FatalError` if a header is damaged. */
 export function findUnsealed(
   files: Files,
   manifest: Manifest,

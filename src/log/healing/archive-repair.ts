@@ -12,19 +12,19 @@ import type { FileSetHost } from "./incoming-files.ts";
 /** Completion callback for one step of an archive repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
 
-/** Records of one partition that are to be fetched: `[offset, endOffset)`. */
+/** The records of one partition that a repair must fetch from a peer: the offsets `[offset, endOffset)`. */
 export interface WantedRecords {
   readonly key: number;
   offset: number;
   readonly endOffset: number;
 }
 
-/** The repair of one damaged file. Its steps must run one after the other. */
+/** Replaces one damaged segment or archive by a new archive with records from a peer. The steps must run one after the other. */
 export class ArchiveRepair {
-  /** The damaged file. */
+  /** The damaged segment or archive that this repair replaces. */
   readonly damaged: LiveSegment;
   readonly sequence: number;
-  /** Records that are still missing. The caller fetches the first range next. */
+  /** The offset ranges that the repair has yet to fetch from a peer. The caller fetches the first range next. */
   readonly wanted: WantedRecords[] = [];
   readonly #host: FileSetHost;
   readonly #clusterId: string;
@@ -52,7 +52,7 @@ export class ArchiveRepair {
     return fileName(this.sequence, "archive");
   }
 
-  /** Creates the file of the replacement archive. */
+  /** Creates the archive file that will replace the damaged file. */
   begin(done: Done): void {
     this.#host.noteIncoming([this.sequence], () => {
       const bytes = new Uint8Array(SEGMENT_DATA_START);
@@ -62,9 +62,9 @@ export class ArchiveRepair {
   }
 
   /**
-   * Adds chunks that a peer has sent for the first missing range.
+   * Appends record batches that a peer has sent for the first missing offset range to the replacement archive.
    * @param floor The peer's start offset of the partition. Records below it are deleted there.
-   * @returns False: the chunks are not the requested ones.
+   * @returns False if the batches are not the requested ones.
    */
   add(kept: Uint8Array, floor: number, done: Done): boolean {
     const [first] = this.wanted;
@@ -86,7 +86,7 @@ export class ArchiveRepair {
     return this.#position === SEGMENT_DATA_START;
   }
 
-  /** Writes the header, syncs the archive, verifies all of it and writes its index. */
+  /** Completes the replacement archive: writes its header, syncs it, verifies all of it and writes its index. */
   verify(
     map: (name: string) => Uint8Array | undefined,
     done: (archive: LiveSegment | FileError) => void,
@@ -116,7 +116,7 @@ export class ArchiveRepair {
     next(0);
   }
 
-  /** Gives up the repair and removes its file. */
+  /** Abandons the repair and removes the unfinished replacement archive. */
   discard(): void {
     this.damaged.isRepairing = false;
     const names = (["archive", "index"] as const).map((kind) => fileName(this.sequence, kind));

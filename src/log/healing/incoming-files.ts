@@ -22,7 +22,7 @@ export interface FileSetHost {
     job: DiskJob,
     done: (error: FileError | undefined, result: JobResult | undefined) => void,
   ): void;
-  /** Notes in the manifest that these files are incomplete, so that a start removes them. */
+  /** Notes in the manifest that the given files are incomplete, so that the next startup deletes them. */
   noteIncoming(sequences: readonly number[], then: () => void): void;
 }
 
@@ -35,7 +35,7 @@ export class IncomingFiles {
   readonly #sequences: readonly number[];
   readonly #created = new Set<number>();
 
-  /** @param begun Called when the files are noted in the manifest, so that they can be written. */
+  /** @param begun Called once the manifest lists the incoming files as incomplete. From then on they may be written. */
   constructor(offer: OfferedFiles, host: FileSetHost, clusterId: string, begun: () => void) {
     this.offer = offer;
     this.files = filesOf(offer);
@@ -56,7 +56,7 @@ export class IncomingFiles {
     return fileName(sequence, offered.kind);
   }
 
-  /** Writes a part of a file. Not durable before `verify`. */
+  /** Writes a piece of a file received from a peer or a backup. Not durable before `verify`. */
   write(
     file: number,
     position: number,
@@ -68,10 +68,7 @@ export class IncomingFiles {
     this.#host.run({ kind: "write_piece", name: this.nameOf(file), position, bytes, isNew }, done);
   }
 
-  /**
-   * Syncs and verifies all files, and writes the index and state delta of each segment. If `done` is called with an error, the
-   * set cannot be used.
-   */
+  /** Syncs and verifies all received files, and writes the index and state delta of each segment. If `done` gets an error, the files cannot be used. */
   verify(done: (error: FileError | undefined) => void): void {
     const next = (file: number, chain: ChainEnd): void => {
       const { segments, archives } = this.offer;
@@ -110,7 +107,7 @@ export class IncomingFiles {
     next(0, CHAIN_START);
   }
 
-  /** Abandons the transfer and deletes the files received so far. */
+  /** Abandons the snapshot transfer and deletes the files received so far. */
   discard(): void {
     const names = this.#sequences.flatMap((sequence) =>
       FILE_KINDS.map((kind) => fileName(sequence, kind)),
@@ -119,7 +116,7 @@ export class IncomingFiles {
   }
 
   /**
-   * Replaces the node's log by this set, by writing the manifest. The saved term and vote stay as they are, and the next
+   * Replaces the node's log by the received files, by writing the manifest. The saved term and vote stay as they are, and the next
    * start treats all entries in these files as committed. Blocks; the old log must not be in use.
    */
   install(files: Files): void {
@@ -127,7 +124,7 @@ export class IncomingFiles {
     const { segments, archives, compacted, base } = this.offer;
     const sequenceOf = (file: number): number => this.#sequences[file] ?? 0;
     const [nextSequence = 0] = this.#host.allocate(1);
-    // The new files contain all committed entries of the old ones, so no acknowledged entry is lost.
+    // The received files contain all committed entries of the node's old log files, so no acknowledged entry is lost.
     const kept = new Set(this.#sequences);
     const old = files.list().filter((name) => !kept.has(parseFileName(name)?.sequence ?? -1));
     const incoming = old.flatMap((name) => parseFileName(name)?.sequence ?? []);
@@ -161,5 +158,5 @@ export class IncomingFiles {
   }
 }
 
-/** The checksum that is sent with each piece of a file. */
+/** Computes the checksum that is sent with each piece of a file in a snapshot transfer. */
 export const pieceChecksum = (bytes: Uint8Array): number => crc32(bytes);

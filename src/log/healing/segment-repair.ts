@@ -17,9 +17,9 @@ import type { FileSetHost } from "./incoming-files.ts";
 /** Completion callback for one step of a segment repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
 
-/** The repair of one segment. Its steps must run one after the other. */
+/** Replaces one damaged segment by a copy of its log entries from a peer. The steps must run one after the other. */
 export class SegmentRepair {
-  /** The damaged segment. */
+  /** The damaged segment that this repair replaces. */
   readonly damaged: LiveSegment;
   /** The new segment that replaces the damaged one. */
   readonly fresh: LiveSegment;
@@ -44,7 +44,7 @@ export class SegmentRepair {
     return fileName(this.fresh.sequence, "log");
   }
 
-  /** Creates the file of the replacement segment. */
+  /** Creates the segment file that will replace the damaged segment. */
   begin(done: Done): void {
     this.#host.noteIncoming([this.fresh.sequence], () => {
       const piece = { name: this.#name, position: 0, bytes: this.#header, isNew: true };
@@ -52,7 +52,7 @@ export class SegmentRepair {
     });
   }
 
-  /** Appends whole entries that follow the previous ones; `end` is the last of them. */
+  /** Appends the next whole log entries from a peer to the replacement segment; `end` is the last of them. */
   add(entries: Uint8Array, entryCount: number, end: ChainEnd, done: Done): void {
     const { fresh } = this;
     const bytes = new Uint8Array(FRAME_BYTES + entries.length);
@@ -78,7 +78,7 @@ export class SegmentRepair {
     this.#host.run({ kind: "write_piece", name: this.#name, position, bytes, isNew: false }, done);
   }
 
-  /** Gives up the repair and removes its files. */
+  /** Abandons the repair and removes the files of the unfinished replacement segment. */
   discard(): void {
     this.damaged.isRepairing = false;
     const { sequence } = this.fresh;
@@ -92,7 +92,7 @@ export class SegmentRepair {
     return this.fresh.chain.index === index && this.fresh.chain.checksum === checksum;
   }
 
-  /** Syncs the new segment, verifies all of it, and writes its index and state delta. */
+  /** Syncs the replacement segment, verifies all of it, and writes its index and state delta. */
   verify(done: Done): void {
     const { sequence, salt, position, previous, chain } = this.fresh;
     this.#host.run({ kind: "sync_file", name: this.#name }, (error) => {

@@ -28,7 +28,7 @@ import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { verifyBase } from "../state/state-file.ts";
 import { type TopicReport, TopicTally } from "./topics.ts";
 
-/** What was found in one segment. */
+/** What `ayder inspect` found in one segment file. */
 export interface SegmentReport {
   readonly name: string;
   /** State of the segment: `sealed`, `open`, `prepared`, `half-prepared`, `replaced` or `unreadable`. */
@@ -38,12 +38,12 @@ export interface SegmentReport {
   readonly entries: number;
   readonly records: number;
   readonly validBytes: number;
-  /** The highest index that a write frame in the file states to be durable. */
+  /** The highest log index that a write frame (header of one disk write) in the segment reports as durable. */
   readonly syncedIndex: number;
   readonly fault: string | undefined;
 }
 
-/** What was found in one archive. */
+/** What `ayder inspect` found in one archive file. */
 export interface ArchiveReport {
   readonly name: string;
   readonly firstIndex: number;
@@ -54,7 +54,7 @@ export interface ArchiveReport {
   readonly fault: string | undefined;
 }
 
-/** What was found in a data directory. */
+/** What `ayder inspect` found in a data directory. */
 export interface DirectoryReport {
   readonly nodeId: string | undefined;
   readonly clusterId: string | undefined;
@@ -62,16 +62,16 @@ export interface DirectoryReport {
   readonly segments: readonly SegmentReport[];
   readonly archives: readonly ArchiveReport[];
   readonly topics: readonly TopicReport[];
-  /** The log has every entry after this index. */
+  /** Index of the last compacted log entry. The log has every later entry. */
   readonly compactedIndex: number;
-  /** Live and dead bytes in sealed segments and archives, by the start offsets in base snapshot and deltas. */
+  /** Live and dead bytes in sealed segments and archives, judged by the partitions' start offsets in the base snapshot and the deltas. */
   readonly liveBytes: number;
   readonly deadBytes: number;
-  /** Whether something that was durable is damaged or missing. */
+  /** Whether any synced data in the data directory is damaged or missing. */
   readonly isDamaged: boolean;
 }
 
-/** Whether a directory contains any file of a node. */
+/** Whether a directory contains any file that an Ayder node writes. */
 export const isOfNode = (files: Files): boolean =>
   files
     .list()
@@ -83,7 +83,7 @@ export const isOfNode = (files: Files): boolean =>
         parseFileName(name) !== undefined,
     );
 
-/** Reads a whole data directory. */
+/** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. */
 export function inspectLog(files: Files): DirectoryReport {
   const problems: string[] = [];
   const checked = (name: string): unknown => {
@@ -136,7 +136,7 @@ function segmentsOf(
   readonly segments: readonly SegmentReport[];
   /** The last entry of the log. */
   readonly chain: ChainEnd;
-  /** The highest index that a write frame states to be durable. */
+  /** The highest log index that a write frame (header of one disk write) of any segment reports as durable. */
   readonly syncedIndex: number;
 } {
   const segments: SegmentReport[] = [];
@@ -156,7 +156,7 @@ function segmentsOf(
     const size = files.size(name) ?? 0;
     const sealed = manifest?.segments.find((segment) => fileName(segment.sequence, "log") === name);
     if (isReplaced(name, manifest)) {
-      // A replaced segment may be damaged. The next start moves it to `quarantine/`.
+      // A segment that another file has replaced may be damaged. The next start moves it to `quarantine/`.
       segments.push({ ...empty, state: "replaced", fault: undefined });
       continue;
     }
@@ -260,7 +260,7 @@ function archivesOf(
   });
 }
 
-/** Live and dead bytes in sealed files. A file without a readable index counts as live. */
+/** Sums the live and dead bytes in sealed segments and archives. A file without a readable index counts as live. */
 function sharesOf(
   files: Files,
   manifest: Manifest | undefined,
@@ -288,7 +288,7 @@ const shareIn = (
 ): LiveShare =>
   shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf);
 
-/** The header of a segment, or why there is none. */
+/** Reads the header of a segment file, or returns the reason why it has no valid header. */
 function headerOrFault(files: Files, name: string): SegmentHeader | string {
   const head = new Uint8Array(SEGMENT_DATA_START);
   try {
@@ -305,11 +305,11 @@ const isReplaced = (name: string, manifest: Manifest | undefined): boolean =>
   (parseFileName(name)?.sequence ?? manifest.openFrom) < manifest.openFrom &&
   !manifest.segments.some(({ sequence }) => fileName(sequence, "log") === name);
 
-/** Segments in log order. A repaired segment has the place of the damaged one, although its sequence number is higher. */
+/** Lists the segment files in log order. A repaired segment takes the place of the damaged one, although its sequence number is higher. */
 function inOrder(files: Files, manifest: Manifest | undefined): readonly string[] {
   const names = files.list().filter((name) => parseFileName(name)?.kind === "log");
   const sealed = (manifest?.segments ?? []).map(({ sequence }) => fileName(sequence, "log"));
-  // Files of an unfinished transfer are not part of the log: the next start removes them.
+  // Files of an unfinished snapshot transfer are not part of the log: the next start removes them.
   const incoming = (manifest?.incoming ?? []).map((sequence) => fileName(sequence, "log"));
   const others = names.filter((name) => !sealed.includes(name) && !incoming.includes(name));
   return [...sealed.filter((name) => names.includes(name)), ...others.sort()];

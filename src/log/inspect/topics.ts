@@ -10,19 +10,19 @@ import { ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { EntryVisitor } from "../format/segment-scan.ts";
 import { StateFileReader } from "../state/state-file.ts";
 
-/** One topic, with the sums over its partitions. */
+/** One topic as `ayder inspect` reports it, with totals over its partitions. */
 export interface TopicReport {
   readonly name: string;
   readonly topicId: number;
   readonly mode: "sealed" | "rocket";
   readonly partitions: number;
-  /** Number of records that can be read. */
+  /** Number of the topic's records that can still be read. */
   readonly records: number;
-  /** Number of records that were ever written. */
+  /** Number of records that were ever written to the topic. */
   readonly written: number;
 }
 
-/** Collects topics from commands. */
+/** Collects the topics of a data directory and their record counts from the commands in its log and saved state. */
 export class TopicTally {
   readonly #topics = new Map<number, Omit<TopicReport, "records" | "written">>();
   readonly #deleted = new Set<number>();
@@ -32,7 +32,7 @@ export class TopicTally {
   readonly #cursor = new CommandCursor();
   #isWhole = true;
 
-  /** Reads the base snapshot and the deltas. Unreadable ones are skipped. */
+  /** Collects the topics in the base snapshot and the state deltas. Unreadable files are skipped. */
   readState(files: Files, manifest: Manifest): void {
     const baseIndex = manifest.base?.lastIndex ?? 0;
     const deltas = manifest.segments.filter(
@@ -51,7 +51,7 @@ export class TopicTally {
     }
   }
 
-  /** Adds the commands of an entry. */
+  /** Updates the collected topics with the commands of one log entry. */
   readonly visit: EntryVisitor = (bytes, view, at, header) => {
     const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
     const cursor = this.#cursor.reset(bytes, view, start, start + header.commandBytes);
@@ -91,7 +91,7 @@ export class TopicTally {
     }
   }
 
-  /** All topics that exist, by name. */
+  /** Returns all topics that exist in the data directory, sorted by name. */
   report(): readonly TopicReport[] {
     const alive = [...this.#topics.values()].filter(({ topicId }) => !this.#deleted.has(topicId));
     const reports = alive.map((topic) => {
@@ -109,8 +109,8 @@ export class TopicTally {
   }
 
   /**
-   * The first live offset of each partition; undefined if a base snapshot or delta could not be read. Must be called before
-   * entries are added.
+   * Returns a lookup of each partition's start offset; undefined if the base snapshot or a state delta could not be read.
+   * Must be called before log entries are added.
    */
   floors(): ((key: number) => number) | undefined {
     if (!this.#isWhole) return undefined;

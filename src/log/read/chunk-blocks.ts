@@ -1,29 +1,29 @@
-// Positions of records inside large chunks. A batch of 100,000 records is one chunk with one checksum, so a client that
-// reads it page by page would make the node read and verify the whole chunk for each page. The first read divides the chunk
-// into blocks with their own checksums, and later reads load only the blocks they need.
+// Positions of records inside large chunks (record batches). A batch of 100,000 records is one chunk with one checksum, so
+// a client that reads it page by page would make the node read and verify the whole chunk for each page. The first read
+// divides the chunk into blocks with their own checksums, and later reads load only the blocks they need.
 
 import { crc32 } from "../../lib/checksum.ts";
 import { RecordCursor } from "../../model/record.ts";
 
-/** The blocks of one chunk. The arrays have one element more than there are blocks, for the end. */
+/** How one large record batch is divided into blocks. Each array has one element per block, and a last one for the batch's end. */
 export interface ChunkBlocks {
-  /** Offset of the first record in each block. */
+  /** Offset of the first record in each block of a large record batch. */
   readonly offsets: Float64Array;
-  /** Position of each block's first byte, counted from the first byte of the log entry that holds the chunk. */
+  /** Position of each block's first byte, counted from the first byte of the log entry that holds the record batch. */
   readonly starts: Float64Array;
-  /** CRC-32 of each block's bytes. */
+  /** CRC-32 of each block of a large record batch. */
   readonly checksums: Uint32Array;
-  /** Size in bytes of the log entry if it contains only this chunk, else 0. */
+  /** Size in bytes of the log entry if it contains only this record batch, else 0. */
   readonly entryBytes: number;
   readonly timestampMs: number;
   readonly raftIndex: number;
   readonly term: number;
 }
 
-/** Properties of the log entry that apply to all records in the chunk. */
+/** Properties of a log entry that apply to all records of a batch in it. */
 type ChunkFacts = Pick<ChunkBlocks, "entryBytes" | "timestampMs" | "raftIndex" | "term">;
 
-/** Divides the records in `bytes[start, end)` into blocks of about `blockBytes`. The entry begins at `entryStart`. */
+/** Divides the record batch in `bytes[start, end)` into blocks of about `blockBytes`. The batch's log entry begins at `entryStart`. */
 export function divideChunk(
   chunk: ChunkFacts & {
     readonly bytes: Uint8Array;
@@ -60,11 +60,11 @@ export function divideChunk(
   };
 }
 
-/** Whether a record is in one of the blocks. */
+/** Whether the record at `offset` is in one of the blocks of a large record batch. */
 export const holdsOffset = ({ offsets }: ChunkBlocks, offset: number): boolean =>
   offset >= (offsets[0] as number) && offset < (offsets.at(-1) as number);
 
-/** The block that contains `offset`, and the end of the blocks to read: at least one, and no more than the limits allow. */
+/** Selects the blocks of a large record batch to read: the block with `offset`, and as many following blocks as the limits allow. */
 export function blocksFor(
   { offsets, starts }: ChunkBlocks,
   offset: number,
@@ -88,10 +88,10 @@ export function blocksFor(
   return { first: low, end };
 }
 
-/** The blocks of recently read chunks. */
+/** A cache of the block positions and checksums of large record batches that were read recently. */
 export class KnownBlocks {
   readonly #chunksMax: number;
-  /** Blocks of chunks by segment, entry and partition; the least recently used chunk comes first. */
+  /** The cached blocks of each record batch, by segment, log entry and partition; the least recently used batch comes first. */
   readonly #known = new Map<string, ChunkBlocks>();
 
   constructor(chunksMax: number) {

@@ -1,5 +1,5 @@
-// Reads entries by index, to send them to followers. The bytes are the same on every node. Recent entries are in memory;
-// older ones are read from the disk and verified.
+// Reads Raft log entries by index, to send them to followers. An entry has the same bytes on every node. Recent entries
+// are in memory; older ones are read from the disk and verified.
 
 import { viewOf } from "../../lib/bytes.ts";
 import { DamagedRecords } from "../../lib/fatal.ts";
@@ -21,30 +21,30 @@ import type { LogTuning } from "../tuning.ts";
 import type { OpenFiles } from "./open-files.ts";
 import type { TailBuffer } from "./tail-buffer.ts";
 
-/** Consecutive entries, in one or more parts of memory. */
+/** The result of reading consecutive log entries: their bytes, in one or more slices of memory. */
 export interface EntrySpan {
   readonly firstIndex: number;
   /** Index of the last log entry read; lower than `firstIndex` if none was read. */
   lastIndex: number;
   bytes: number;
   readonly slices: { readonly bytes: Uint8Array; readonly start: number; end: number }[];
-  /** The buffer to give back with `release`; undefined if the entries are in the tail buffer. */
+  /** The read buffer to return to the pool with `release`; undefined if the entries came from the in-memory tail of the log. */
   piece: Uint8Array | undefined;
 }
 
-/** A position in the log. */
+/** A position in the log: a segment and a byte position in it. */
 interface Place {
   segment: LiveSegment;
   position: number;
 }
 
-/** Copies entries out of the tail buffer, whose memory may be reused before the caller gets the span. */
+/** Copies log entries out of the in-memory tail of the log, whose buffers may be reused before the caller gets the result. */
 function copySlices(span: EntrySpan): void {
   for (const [i, { bytes, start, end }] of span.slices.entries())
     span.slices[i] = { bytes: bytes.slice(start, end), start: 0, end: end - start };
 }
 
-/** Reads entries of one log. */
+/** Reads Raft log entries by index, from memory or from the segment files. */
 export class EntryReader {
   readonly #disk: Disk;
   readonly #segments: SegmentSet;
@@ -54,11 +54,11 @@ export class EntryReader {
   readonly #commands = new CommandCursor();
   readonly #files: OpenFiles;
   readonly #pieces: Uint8Array[] = [];
-  /** Changes whenever the cached file positions of entries become invalid. */
+  /** A counter that changes whenever the cached file positions of log entries become invalid. */
   #generation = 0;
   /** Cached file positions by log index: where earlier reads ended, so that the next read needs no search. */
   readonly #places = new Map<number, Place>();
-  /** Called when damage is found, before the read rejects. */
+  /** Called when a read of log entries finds a damaged segment, before the read's promise is rejected. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
 
   constructor(
@@ -76,10 +76,10 @@ export class EntryReader {
   }
 
   /**
-   * Reads entries from `firstIndex`, which the log must have, up to `lastIndex`: about `bytesMax` bytes, and at least one
-   * entry. Entries in the tail buffer are valid until the current turn of the event loop ends, others until `release`. The
-   * span is empty if entries were dropped from the log during the read. Rejects with `DamagedRecords` if entries cannot be
-   * read or are damaged.
+   * Reads log entries from `firstIndex`, which must exist, up to `lastIndex`: about `bytesMax` bytes, and at least one
+   * entry. Entries from the in-memory tail of the log are valid until the current turn of the event loop ends, others
+   * until `release`. The result is empty if the log was truncated during the read. Rejects with `DamagedRecords` if
+   * entries cannot be read or are damaged.
    */
   read(firstIndex: number, lastIndex: number, bytesMax: number): EntrySpan | Promise<EntrySpan> {
     const span: EntrySpan = {
@@ -96,7 +96,7 @@ export class EntryReader {
     return span;
   }
 
-  /** Whether the entry `index`, which the log must have, is in memory. */
+  /** Whether the Raft log entry at `index` is cached in memory. The entry must exist. */
   isInMemory(index: number): boolean {
     const { segment, position } = this.#placeOf(index);
     return position >= segment.position || this.#tail.find(segment.sequence, position);
@@ -167,7 +167,7 @@ export class EntryReader {
     const generation = this.#generation;
     let wanted = this.#tuning.entryPieceBytes;
     while (span.lastIndex < span.firstIndex) {
-      // Entries whose write is in flight are only in memory.
+      // Log entries whose disk write is still in flight exist only in memory.
       this.#walkMemory(span, place, lastIndex, bytesMax);
       if (span.lastIndex >= span.firstIndex) {
         copySlices(span);
@@ -218,7 +218,7 @@ export class EntryReader {
     }
   }
 
-  /** Adds whole entries in `bytes[start, end)` to the span, beginning with its next index. Returns where it stopped. */
+  /** Adds the complete log entries in `bytes[start, end)` to the result `span`, from its next index on. Returns where it stopped. */
   #take(
     span: EntrySpan,
     bytes: Uint8Array,

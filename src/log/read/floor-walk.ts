@@ -11,7 +11,7 @@ import type { ChunkVisitor, SegmentReader } from "./segment-reader.ts";
 export interface FloorSearch {
   /** Topic id and partition number, combined by `partitionKey`. */
   readonly key: number;
-  /** The offset after the newest committed record. */
+  /** The offset after the partition's newest committed record. */
   readonly endOffset: number;
   /** Retention deletes records with this timestamp or an older one; -1: no age limit. */
   readonly olderThanMs: number;
@@ -20,13 +20,13 @@ export interface FloorSearch {
    * batch. 0: no size limit.
    */
   readonly dropToBytes: number;
-  /** The new start offset found so far; initially the partition's current start offset. */
+  /** The partition's new start offset, as far as retention has searched; initially its current start offset. */
   offset: number;
-  /** Stored bytes of all records that were ever below `offset`. */
+  /** Stored bytes of all records that the partition ever had below `offset`. */
   bytesBelow: number;
-  /** When the chunk at `offset` was appended; undefined if the search has not read it. */
+  /** When the record batch at the new start offset was appended; undefined if the search has not read that batch. */
   oldestMs: number | undefined;
-  /** Whether the chunk at `offset` is the newest of the partition. */
+  /** Whether the record batch at the new start offset is the newest of the partition. */
   isNewest: boolean;
 }
 
@@ -38,7 +38,7 @@ interface Place {
   /** The offset from which the scan adds up record sizes. The segment has `bytesBefore` bytes of the partition before it. */
   from: number;
   bytesBefore: number;
-  /** Whether the index was already used to advance the start offset. */
+  /** Whether the segment's sparse index was already used to advance the partition's new start offset. */
   hasJumped: boolean;
 }
 
@@ -66,7 +66,7 @@ export class FloorWalk {
     this.#add(search, undefined);
   }
 
-  /** @param left The segment that was just scanned. A partition's search ends if it would need that segment again. */
+  /** @param left The segment that was just scanned. The search for a partition's start offset ends if it needs that segment again. */
   #add(search: FloorSearch, left: LiveSegment | undefined): void {
     for (;;) {
       const { key, offset } = search;
@@ -91,8 +91,8 @@ export class FloorWalk {
   }
 
   /**
-   * Advances a start offset at the beginning of a chunk as far as the index allows. True: past all records that the segment has
-   * of the partition.
+   * Advances a partition's new start offset, which is at the start of a record batch, as far as the segment's index
+   * allows. Returns true if the offset is now past all of the partition's records in the segment.
    */
   #leavesSegment(place: Place, segment: LiveSegment): boolean {
     const { search } = place;
@@ -130,8 +130,8 @@ export class FloorWalk {
   }
 
   /**
-   * Reads about `bytesMax` bytes of the log. Returns a promise if it has to read from the disk, which rejects if a file
-   * cannot be read.
+   * Continues the search for new start offsets by reading about `bytesMax` bytes of the log. Returns a promise if it has
+   * to read from the disk. The promise rejects if a file cannot be read.
    */
   step(bytesMax: number): undefined | Promise<void> {
     for (let left = bytesMax; left > 0; left -= this.#reader.tuning.walkedStretchBytesMin) {
@@ -155,7 +155,7 @@ export class FloorWalk {
   #enter(): LiveSegment | undefined {
     if (this.#segment !== undefined && this.#places.size > 0) {
       if (this.#segments.has(this.#segment)) return this.#segment;
-      // The segment was reclaimed, so its records are elsewhere now: search again.
+      // Compaction has removed the segment and moved its records elsewhere: look up their position again.
       const moved = this.#places;
       this.#places = new Map();
       for (const { search } of moved.values()) this.#add(search, undefined);
@@ -167,7 +167,7 @@ export class FloorWalk {
     return this.#enter();
   }
 
-  /** Continues unfinished searches in the next segment that contains the partition. */
+  /** Moves each unfinished search for a start offset on to the next segment that contains its partition. */
   #leave(segment: LiveSegment): void {
     const open = this.#places;
     this.#places = new Map();
@@ -226,7 +226,7 @@ export class FloorWalk {
     place.bytesBefore += end - start;
   }
 
-  /** Stored bytes of a chunk's records, except the first `skipped` ones. */
+  /** Stored bytes of the records in a batch, except the first `skipped` records. */
   #bytesFrom(bytes: Uint8Array, start: number, end: number, skipped: number): number {
     if (skipped === 0) return end - start;
     const cursor = this.#cursor.reset(bytes, start, end);

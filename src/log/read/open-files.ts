@@ -4,20 +4,20 @@
 import type { Disk, DiskFile } from "../disk.ts";
 import { type LiveSegment, nameOf } from "../live-segment.ts";
 
-/** An open file. */
+/** A segment or archive file that is open for reading. */
 export interface OpenFile {
   readonly file: DiskFile;
   /** Number of reads of the file that are in progress. */
   reads: number;
-  /** Whether the file was deleted. */
+  /** Whether the log has deleted this open file. The file is closed when its last read ends. */
   isGone: boolean;
 }
 
-/** Open files by sequence number. */
+/** A cache of the log's open segment and archive files, by sequence number. */
 export class OpenFiles {
   readonly #disk: Disk;
   readonly #idleMax: number;
-  /** The least recently used file comes first. */
+  /** The open log files by sequence number; the least recently used file comes first. */
   readonly #files = new Map<number, OpenFile>();
 
   /** @param idleMax Number of files that may stay open while no read uses them. */
@@ -40,7 +40,7 @@ export class OpenFiles {
     return open;
   }
 
-  /** Closes the files that were read longest ago until one more may be opened. Files that are being read are not closed. */
+  /** Closes the least recently read log files until the limit allows one more open file. Files that are being read stay open. */
   #closeIdle(): void {
     for (const [sequence, { file, reads }] of this.#files) {
       if (this.#files.size < this.#idleMax) return;
@@ -50,7 +50,7 @@ export class OpenFiles {
     }
   }
 
-  /** Notes that a read which began with `acquire` has ended. */
+  /** Notes that a file read which began with `acquire` has ended, so that the file may be closed. */
   release(open: OpenFile): void {
     open.reads -= 1;
     if (open.isGone && open.reads === 0) open.file.close();
@@ -65,7 +65,7 @@ export class OpenFiles {
     if (open.reads === 0) open.file.close();
   }
 
-  /** Closes every file, each once no read uses it. */
+  /** Closes all open log files, each as soon as no read uses it. */
   close(): void {
     for (const sequence of [...this.#files.keys()]) this.drop(sequence);
   }

@@ -3,19 +3,19 @@
 import type { Disk } from "../disk.ts";
 import type { LogTuning } from "../tuning.ts";
 
-/** Buffers of one size. A read that needs more gets memory of its own. */
+/** A pool of equally sized buffers for disk reads. A larger read gets its own allocation. */
 export class ReadBuffers {
   readonly #disk: Disk;
   readonly #bytes: number;
   readonly #keptMax: number;
-  /** Actual size of a buffer: `disk.allocate` may round the requested size up. */
+  /** Actual size of a pooled read buffer: `disk.allocate` may round the requested size up. */
   #allocated = 0;
   /** Buffers that cannot be reused yet: read results of this event-loop turn still refer to them. */
   #retired: Uint8Array[] = [];
   #free: Uint8Array[] = [];
-  /** Whether a read has needed a buffer since the last `shrink`. */
+  /** Whether a disk read has needed a pooled buffer since the last `shrink`. */
   #isUsed = false;
-  /** Whether buffers wait for `recycle`. */
+  /** Whether used read buffers wait for `recycle` to return them to the pool. */
   hasRetired = false;
   /** Called when a read has finished with its buffers, so that the owner schedules a call of `recycle`. */
   onRetire: () => void = () => undefined;
@@ -27,7 +27,7 @@ export class ReadBuffers {
     this.#keptMax = readBuffersKept;
   }
 
-  /** Returns memory for `length` bytes. */
+  /** Returns a buffer for a disk read of `length` bytes. */
   take(length: number): Uint8Array {
     this.#isUsed = true;
     if (length > this.#bytes) return this.#disk.allocate(length);
@@ -42,7 +42,7 @@ export class ReadBuffers {
       this.#free.push(buffer);
   }
 
-  /** Makes buffers available after the next `recycle`: results of the current turn still refer to them. */
+  /** Returns read buffers to the pool at the next `recycle`, not now: results of the current event-loop turn still refer to them. */
   retire(buffers: readonly Uint8Array[]): void {
     if (buffers.length === 0) return;
     this.#retired.push(...buffers);
@@ -51,14 +51,14 @@ export class ReadBuffers {
     this.onRetire();
   }
 
-  /** Makes retired buffers available. Must be called between turns of the event loop, when no earlier result is in use. */
+  /** Returns the buffers of finished reads to the pool. Must be called between event-loop turns, when no read result is in use. */
   recycle(): void {
     for (const buffer of this.#retired) this.giveBack(buffer);
     this.#retired = [];
     this.hasRetired = false;
   }
 
-  /** Frees the memory of unused buffers, unless a read has needed one since the last call. */
+  /** Frees the idle buffers of the read buffer pool, unless a read has needed a buffer since the last call. */
   shrink(): void {
     if (!this.#isUsed) this.#free = [];
     this.#isUsed = false;

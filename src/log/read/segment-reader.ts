@@ -1,5 +1,5 @@
-// Reads records of one partition: from the tail buffer if they are still in memory, else from segments and archives on disk.
-// Data from the disk is verified at each read.
+// Reads records of one partition: from the in-memory tail of the log if they are still there, else from segments and
+// archives on disk. Data from the disk is verified at each read.
 
 import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
@@ -41,9 +41,9 @@ import {
 } from "./walk.ts";
 
 /**
- * Called with a chunk: records of one partition (`key`) in `bytes[start, end)`, which are valid during the call. Returns
- * false to stop. A visitor must stop after the newest committed chunk at the latest, because the log may still be written
- * after it.
+ * Callback for each record batch of a log scan: records of one partition (`key`) in `bytes[start, end)`, valid during the
+ * call. Returns false to stop. It must stop after the newest committed batch at the latest, because later parts of the log
+ * may still be being written.
  */
 export type ChunkVisitor = (
   key: number,
@@ -55,7 +55,7 @@ export type ChunkVisitor = (
   end: number,
 ) => boolean;
 
-/** Reads committed records. The caller limits the read to them with `endOffset`. */
+/** Reads a partition's records from the log. The caller limits each read to committed records with `endOffset`. */
 export class SegmentReader {
   readonly #disk: Disk;
   readonly #segments: SegmentSet;
@@ -64,16 +64,16 @@ export class SegmentReader {
   readonly #files: OpenFiles;
   readonly #header = newEntryHeader();
   readonly #commands = new CommandCursor();
-  /** Where the last read of each partition ended, so that the next one continues without a search. */
+  /** Where the last read of each partition ended in the log, so that the next read continues without a search. */
   readonly #ends = new Map<number, ReadEnd>();
   readonly #blocks: KnownBlocks;
-  /** Changes whenever the cached file positions of reads become invalid. */
+  /** A counter that changes whenever the cached file positions of partition reads become invalid. */
   #generation = 0;
   /** The pool of buffers for disk reads. */
   readonly buffers: ReadBuffers;
-  /** Total bytes of entries scanned since startup. Callers use it to limit the work in one event-loop turn. */
+  /** Total bytes of log entries scanned since startup. Callers use it to limit the work in one event-loop turn. */
   walkedBytes = 0;
-  /** Called when damage is found, before the read rejects. Returns whether the segment is being repaired. */
+  /** Called when a read of records finds a damaged segment, before its promise is rejected. Returns whether the segment is being repaired. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
 
   constructor(
@@ -100,10 +100,11 @@ export class SegmentReader {
   }
 
   /**
-   * Reads a range, or its beginning; the caller asks again for the rest. The slices have no gaps, and the first contains the
-   * requested offset. An empty result means that the requested records are below the start offset by now, and gone. Slices are
-   * valid until the caller's turn of the event loop ends. Returns directly if the records are in memory; otherwise a promise,
-   * which rejects with `DamagedRecords` if the first requested record is damaged.
+   * Reads an offset range of a partition, or its beginning; the caller asks again for the rest. The returned slices have
+   * no gaps, and the first contains the requested offset. An empty result means that the requested records are below the
+   * start offset by now, and gone. Slices are valid until the caller's turn of the event loop ends. Returns directly if
+   * the records are in memory; otherwise a promise, which rejects with `DamagedRecords` if the first requested record is
+   * damaged.
    */
   read(range: ReadRange): readonly StoredSlice[] | Promise<readonly StoredSlice[]> {
     const walk = this.#begin(range);
@@ -183,7 +184,7 @@ export class SegmentReader {
     }
   }
 
-  /** Whether the read has enough, or there is nothing more to read. At the end of a segment it moves on to the next. */
+  /** Whether a partition read has enough records, or has none left to read. At the end of a segment, moves the read to the next one. */
   #isDone(walk: Walk): boolean {
     if (walk.offset >= walk.endOffset || walk.records <= 0 || walk.bytes <= 0) return true;
     if (walk.position < walk.segment.position) return false;
@@ -195,9 +196,9 @@ export class SegmentReader {
   }
 
   async #walkDisk(walk: Walk): Promise<readonly StoredSlice[]> {
-    // The read takes several turns of the event loop. No other read may use its buffers before it ends.
+    // A read from the disk takes several turns of the event loop. No other read may use its buffers before it ends.
     const pieces: Uint8Array[] = [];
-    // Files that this read uses stay open until it ends, even if they are reclaimed.
+    // Files that this read uses stay open until it ends, even if compaction deletes them.
     const held: OpenFile[] = [];
     try {
       return await this.#walkPieces(walk, pieces, held);
@@ -238,7 +239,7 @@ export class SegmentReader {
       }
       const onDisk = walk.slices.length;
       if (this.#walkMemory(walk)) break;
-      // The tail buffer may be reused while the read waits for the disk: return the slices from memory now.
+      // The in-memory tail of the log may be overwritten while the read waits for the disk: return the records found in memory now.
       if (walk.slices.length > onDisk) break;
       const { segment, position } = walk;
       if (open?.segment !== segment) {
@@ -256,7 +257,7 @@ export class SegmentReader {
         if (generation !== this.#generation) continue;
         if (count < 0) {
           if (end - first < 2) this.#damaged(segment, position, "the disk cannot read it");
-          // Reading several blocks failed. Retry with only the first block, which may be readable.
+          // Reading several blocks of a large record batch failed. Retry with only the first block, which may be readable.
           walk.bytes = 1;
           continue;
         }
@@ -285,7 +286,7 @@ export class SegmentReader {
         unreadable = Number.POSITIVE_INFINITY;
         continue;
       }
-      // The buffer does not contain a whole entry: read again, with the size that the entry's header states.
+      // The buffer does not contain a whole log entry: read again, with the size from the entry's header.
       const need = count >= 4 ? viewOf(bytes).getUint32(0, true) : 0;
       if (need >= unreadable) this.#damaged(segment, position, "the disk cannot read it");
       if (need <= wanted || position + need > segment.position)
@@ -295,7 +296,7 @@ export class SegmentReader {
     return this.#end(walk);
   }
 
-  /** Reads into a buffer. Returns the number of bytes, or -1 if the disk cannot read all of them. */
+  /** Reads a range of a file into a buffer. Returns the number of bytes read, or -1 if the disk cannot read all of them. */
   async #ask(file: DiskFile, position: number, piece: Uint8Array, length: number): Promise<number> {
     try {
       return await this.#disk.read(file, position, piece, length);
@@ -306,8 +307,8 @@ export class SegmentReader {
   }
 
   /**
-   * Reads the entries in `bytes[start, end)` and collects the partition's chunks. Returns where it stopped: after the entry
-   * that completed the read, or at the first entry that is not completely in `bytes`.
+   * Parses the log entries in `bytes[start, end)` and collects the partition's record batches. Returns where it stopped:
+   * after the entry that completed the read, or at the first entry that is not completely in `bytes`.
    */
   #walkBytes(
     walk: Walk,
@@ -354,7 +355,7 @@ export class SegmentReader {
       : undefined;
   }
 
-  /** Adds as many blocks of a chunk to the result as the read still wants. */
+  /** Adds blocks of a large record batch to the result of a read, until the read has enough records. */
   #takeBlocks(
     walk: Walk,
     blocks: ChunkBlocks,
@@ -384,7 +385,7 @@ export class SegmentReader {
     walk.bytes -= end - start;
     walk.offset = nextOffset;
     walk.isCut = behind < offsets.length - 1;
-    // The rest of the chunk is left for the next read.
+    // The rest of the record batch is left for the next read.
     if (walk.isCut) walk.bytes = 0;
   }
 
@@ -420,7 +421,7 @@ export class SegmentReader {
       }
       if (baseOffset + count <= walk.offset || baseOffset >= walk.endOffset) continue;
       if (baseOffset > walk.offset) {
-        // Retention has deleted the records before this chunk. The result of a read must have no gaps, so stop here.
+        // Retention has deleted the records before this record batch. The result of a read must have no gaps, so stop here.
         walk.endOffset = walk.offset;
         return;
       }
@@ -473,9 +474,9 @@ export class SegmentReader {
   }
 
   /**
-   * Calls `visit` for the chunks of all partitions, from an entry on, until the visitor stops or about `bytesMax` bytes were
-   * read. Always completes an entry. Returns the position where it stopped, or a promise if it had to read from the disk.
-   * The promise rejects if the file cannot be read or is damaged.
+   * Calls `visit` for the record batches of all partitions, from a log entry on, until the visitor stops or about
+   * `bytesMax` bytes were read. Always completes an entry. Returns the position where it stopped, or a promise if it had
+   * to read from the disk. The promise rejects if the file cannot be read or is damaged.
    */
   visitChunks(
     segment: LiveSegment,
@@ -515,7 +516,7 @@ export class SegmentReader {
         // The read buffer can be reused at once, because the `visit` callback keeps no reference to it.
         this.buffers.giveBack(piece);
         if (walked > 0) return position + walked;
-        // The buffer does not contain a whole entry: read again, with the size that the entry's header states.
+        // The buffer does not contain a whole log entry: read again, with the size from the entry's header.
         const need = count >= 4 ? view.getUint32(0, true) : 0;
         if (need <= wanted || need > left) this.#damaged(segment, position, "no valid entry");
         wanted = need;
@@ -525,7 +526,7 @@ export class SegmentReader {
     }
   }
 
-  /** Visits all entries that begin before `stop` and are completely in `bytes`. Returns where it stopped. */
+  /** Visits the record batches of all log entries that begin before `stop` and are completely in `bytes`. Returns where it stopped. */
   #visitBytes(
     stretch: {
       readonly segment: LiveSegment;
@@ -534,7 +535,7 @@ export class SegmentReader {
       readonly start: number;
       readonly end: number;
       readonly stop: number;
-      /** Position of `bytes[0]` in the file. */
+      /** Position of `bytes[0]` in the segment or archive file. */
       readonly from: number;
     },
     visit: ChunkVisitor,

@@ -8,7 +8,7 @@ import type { SegmentReader } from "./segment-reader.ts";
 
 /**
  * Stored bytes of a partition's records in `[from, to)`, exact to the record. Records below `from` are not read, because they may
- * be gone. Undefined: the start offset has risen since, and some of the records in the range are gone too.
+ * be gone. Returns undefined if the start offset has risen since, and some of the records in the range are gone too.
  */
 export async function bytesBetween(
   { reader, segments }: { readonly reader: SegmentReader; readonly segments: SegmentSet },
@@ -51,12 +51,12 @@ export async function bytesBetween(
       bytes += last.bytesBefore - begin + (read ?? 0);
     }
     if (!isWhole || covered < to) return undefined;
-    // If records were moved during the loop, some may have been counted twice: count again.
+    // If compaction moved records during the loop, some may have been counted twice: count again.
     if (generation === segments.generation) return bytes;
   }
 }
 
-/** Stored bytes of the records in `[from, to)`, found by reading them; undefined if some of them are gone. */
+/** Stored bytes of a partition's records at offsets `[from, to)`, found by reading them; undefined if some of them were deleted. */
 async function bytesRead(
   reader: SegmentReader,
   topicId: number,

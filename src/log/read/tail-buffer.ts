@@ -1,8 +1,8 @@
-// Memory in which writes are built, and from which recent records are read after they are on disk. A slab contains the same
-// bytes as the segment, so the same code reads both. A slab is reused only when no write in it is pending: reusing it
-// earlier would put other bytes on disk than those that are acknowledged.
-// A slab that was just read is not reused either. The result of a read may pass several promises before the reader gets it,
-// and a write can run between them.
+// The in-memory tail of the log: the buffers (slabs) in which disk writes are built, and from which recent records are
+// read afterwards. A slab contains the same bytes as the segment, so the same code reads both. A slab is reused only when
+// no write in it is pending: reusing it earlier would put other bytes on disk than those that are acknowledged. A slab
+// that was just read is not reused either. The result of a read may pass several promises before the reader gets it, and a
+// write can run between them.
 
 import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
@@ -16,7 +16,7 @@ interface Extent {
   end: number;
 }
 
-/** A block of memory for writes. */
+/** A write buffer: a block of memory in which the log's disk writes are built. */
 export interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
@@ -37,12 +37,12 @@ export class TailBuffer {
   #slabs: Slab[] = [];
   #bytes = 0;
   #turn = 0;
-  /** The result of `find`, kept here so that `find` creates no object. */
+  /** Where `find` found the requested bytes in the write buffers. Kept in fields, so that `find` allocates no object. */
   foundSlab: Slab | undefined;
   foundAt = 0;
   foundEnd = 0;
 
-  /** @param bytesMax Memory that is kept for readers. Pending writes may need more. */
+  /** @param bytesMax Memory limit for the written buffers that are kept as a read cache. Pending writes may need more. */
   constructor(disk: Disk, slabBytes: number, bytesMax: number) {
     this.#disk = disk;
     this.#slabBytes = slabBytes;
@@ -99,7 +99,7 @@ export class TailBuffer {
     return undefined;
   }
 
-  /** Notes that `slab[start, end)` is at `position` of a segment. */
+  /** Notes that the bytes `[start, end)` of a write buffer belong at `position` of a segment, so that reads can find them in memory. */
   place(slab: Slab, start: number, end: number, sequence: number, position: number): void {
     assert(start < end && end <= slab.bytes.length, "A write must lie within its slab");
     const last = slab.extents.at(-1);
@@ -115,7 +115,7 @@ export class TailBuffer {
     }
   }
 
-  /** Searches memory for the byte at `position` of a segment. If found, it is in `foundSlab`, from `foundAt` to `foundEnd`. */
+  /** Searches the write buffers for the byte at `position` of a segment. If found, it is in `foundSlab`, from `foundAt` to `foundEnd`. */
   find(sequence: number, position: number): boolean {
     for (let i = this.#slabs.length - 1; i >= 0; i--) {
       const slab = this.#slabs[i] as Slab;

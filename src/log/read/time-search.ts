@@ -5,7 +5,7 @@ import type { SegmentSet } from "../segment-set.ts";
 import { type FloorSearch, FloorWalk } from "./floor-walk.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
-/** The readable records of a partition. */
+/** The range of readable offsets of a partition, in which a lookup by timestamp searches. */
 export interface SearchedRange {
   /** Topic id and partition number, combined by `partitionKey`. */
   readonly key: number;
@@ -54,13 +54,13 @@ export class TimeSearch {
     return this.#searches.map(({ offset }) => offset);
   }
 
-  /** Reads about `bytesMax` bytes of the log. Returns a promise if it has to read from the disk. */
+  /** Continues the lookup by timestamp by reading about `bytesMax` bytes of the log. Returns a promise if it has to read from the disk. */
   step(bytesMax: number): undefined | Promise<void> {
     return this.#walk.step(bytesMax)?.catch(() => this.#walk.skipSegment());
   }
 }
 
-/** The partition's first offset in the oldest segment that has one of its records with this timestamp or a later one. */
+/** Finds the oldest segment in which a partition has a record at or after a timestamp. Returns the partition's first offset there. */
 function firstSegmentOffset(
   segments: SegmentSet,
   { key, startOffset, endOffset }: SearchedRange,

@@ -4,17 +4,17 @@ import { crc32 } from "../../lib/checksum.ts";
 import type { RecordSlice } from "../../model/record.ts";
 import type { LiveSegment } from "../live-segment.ts";
 
-/** Records as they are stored, with index and term of their entry. */
+/** Consecutive records in their stored encoding, with the Raft index and term of their log entry. */
 export interface StoredSlice extends RecordSlice {
   readonly raftIndex: number;
   readonly term: number;
 }
 
-/** Receives records of other partitions of the topic that a read passes, so that they need not be read again. */
+/** Receives the records of the topic's other partitions that a partition read comes across, so that they need not be read again. */
 export interface PassedRecords {
-  /** Whether the receiver needs the records of this chunk. */
+  /** Whether the receiver needs this record batch of another partition, which a read has come across. */
   wants(partition: number, baseOffset: number, count: number): boolean;
-  /** Takes the records of a chunk. Their bytes are valid only during the call. */
+  /** Receives a record batch of another partition, which a read has come across. Its bytes are valid only during the call. */
   take(partition: number, slice: RecordSlice): void;
 }
 
@@ -26,7 +26,7 @@ export function passOn(
   checksum: number | undefined,
 ): void {
   if (passed?.wants(partition, slice.baseOffset, slice.count) !== true) return;
-  // A damaged chunk is skipped here. A read of the chunk's own partition reports the damage.
+  // A damaged record batch of another partition is skipped. A read of that partition reports the damage.
   const isIntact =
     checksum === undefined || crc32(slice.bytes.subarray(slice.start, slice.end)) === checksum;
   if (isIntact) passed.take(partition, slice);
@@ -45,21 +45,21 @@ export interface ReadRange {
   readonly passed?: PassedRecords | undefined;
 }
 
-/** The state of a read in progress: its position, and what it has found. */
+/** The state of a partition read in progress: its position in the log, and the records found so far. */
 export interface Walk {
   readonly key: number;
   readonly topicId: number;
   readonly partition: number;
-  /** The read ends before this offset; earlier if it reaches records that are gone. */
+  /** The partition read ends before this offset, or earlier if it reaches deleted records. */
   endOffset: number;
   /**
-   * Generation of the segments when the read began. If it has changed, records have moved, and the read's position is not
-   * remembered.
+   * The value of the segments' change counter when the read began. If the counter has changed since, records have moved,
+   * and the read's end position is not cached.
    */
   readonly generation: number;
   segment: LiveSegment;
   position: number;
-  /** The next offset to read. */
+  /** The next offset of the partition that the read must return. */
   offset: number;
   records: number;
   bytes: number;
@@ -70,7 +70,7 @@ export interface Walk {
   readonly slices: StoredSlice[];
   readonly mayCutChunks: boolean;
   readonly passed: PassedRecords | undefined;
-  /** The read ended inside a chunk: `position` is that of the chunk's entry. */
+  /** Whether the read ended inside a record batch. If so, `position` is that of the batch's log entry. */
   isCut: boolean;
 }
 
@@ -90,8 +90,8 @@ export interface ReadEnd {
 export const SECTOR_BYTES = 4096;
 
 /**
- * The next offset after damage at which the partition can be read again. The index knows only some positions, so this may
- * skip whole records too.
+ * The next offset after a damaged part of a segment at which the partition can be read again. The sparse index knows only
+ * some positions, so this may skip intact records too.
  */
 export function behind({ segment, key, offset }: Walk): number {
   const next = segment.index.findAfter(key, offset)?.baseOffset;
@@ -99,8 +99,8 @@ export function behind({ segment, key, offset }: Walk): number {
 }
 
 /**
- * The position after damage at which the wanted record may still be found, because the damage may be in another partition's
- * records. Undefined: the record itself is damaged, or its position is not known.
+ * The position after a damaged part of a segment at which the wanted record may still be found: the damage may be in
+ * another partition's records. Undefined if the record itself is damaged, or its position is not known.
  */
 export function around({ segment, key, offset, position }: Walk): number | undefined {
   const isOver = (segment.index.range(key)?.nextOffset ?? 0) <= offset;

@@ -1,5 +1,5 @@
-// The jobs that move live records: finding them in a source, writing them to an archive in steps, and writing the archive's
-// index. Sources do not change, and nothing refers to an archive before it is complete.
+// The background jobs of compaction: find the live records in a source file, write them to an archive file in steps, and
+// write the archive's index. Source files do not change, and nothing refers to an archive before it is complete.
 
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
@@ -37,9 +37,9 @@ export const sourceOf = (segment: LiveSegment, clusterId: string): ArchiveSource
   lastIndex: segment.chain.index,
 });
 
-/** Number of values that describe one chunk in an `ArchivePlan`. */
+/** Number of values that describe one record batch in a compaction plan (`ArchivePlan`). */
 export const CHUNK_FIELDS = 9;
-/** Order of a chunk's values in an `ArchivePlan`. `position` is where its records are in the source file. */
+/** Order of a record batch's values in a compaction plan (`ArchivePlan`). `position` is where its records are in the source file. */
 export const CHUNK = {
   key: 0,
   baseOffset: 1,
@@ -52,10 +52,10 @@ export const CHUNK = {
   timestampMs: 8,
 } as const;
 
-/** Bytes to read ahead when one chunk follows another. */
+/** Bytes that compaction reads ahead when the record batches to copy are consecutive in their file. */
 const WALK_BYTES = 64 << 10;
 
-/** Runs a `plan_archive` job. Throws `FileError` if the source is damaged. */
+/** Runs a `plan_archive` job: lists the record batches that compaction keeps from one file. Throws `FileError` if the file is damaged. */
 export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
   const floors = new Map<number, number>();
   for (let i = 0; i < job.floors.length; i += 2)
@@ -109,7 +109,7 @@ function visitSource(files: Files, source: ArchiveSource, visit: EntryVisitor): 
   throw damaged(`Cannot read ${name} at ${result.position}: ${result.fault ?? "it ends early"}`);
 }
 
-/** Runs a `write_archive` job. Throws `FileError` if records are damaged. */
+/** Runs a `write_archive` job: copies live record batches into a new archive file. Throws `FileError` if records are damaged. */
 export function writeArchive(files: Files, job: WriteArchiveJob): void {
   const name = fileName(job.sequence, "archive");
   const isFirst = job.position === SEGMENT_DATA_START;
@@ -156,7 +156,7 @@ export function writeArchive(files: Files, job: WriteArchiveJob): void {
   files.sync(name);
 }
 
-/** Runs a `derive_archive` job. Throws `FileError` when the archive is damaged. */
+/** Runs a `derive_archive` job: verifies a new archive file and writes its index. Throws `FileError` if the archive is damaged. */
 export function deriveArchive(files: Files, job: DeriveArchiveJob): void {
   const index = indexArchive(files, job);
   const indexName = fileName(job.sequence, "index");

@@ -11,19 +11,19 @@ import type { LiveSegment } from "../live-segment.ts";
 export interface Floors {
   /** First live offset of a partition; `Infinity` if its topic is deleted. */
   readonly floorOf: (key: number) => number;
-  /** Changes whenever a start offset rises or a topic is deleted. */
+  /** A counter that changes whenever a partition's start offset rises or a topic is deleted. */
   readonly version: number;
 }
 
-/** The live part of one segment or archive. */
+/** The size of the live (not deleted) records in one segment or archive. */
 export interface LiveShare {
-  /** Stored bytes of live records. */
+  /** Stored bytes of the file's live records: those that neither retention nor a topic deletion has deleted. */
   readonly liveBytes: number;
-  /** Bytes that the live records would take in an archive of their own. May be slightly too low. */
+  /** Bytes that the file's live records would take if compaction moved them to a new archive file. May be slightly too low. */
   readonly keptBytes: number;
 }
 
-/** Computes the live part of one segment or archive. */
+/** Computes the size of the live (not deleted) records in one segment or archive. */
 export function shareOf(segment: LiveSegment, floorOf: Floors["floorOf"]): LiveShare {
   const sum = newSum();
   for (const range of segment.index.ranges()) addRange(sum, segment, range, floorOf);
@@ -57,7 +57,7 @@ const shareFrom = ({ liveBytes, chunks }: Sum): LiveShare => ({
   keptBytes: chunks === 0 ? 0 : SEGMENT_DATA_START + liveBytes + chunks * KEPT_OVERHEAD_BYTES,
 });
 
-/** The live parts of all segments and archives that take no more writes. */
+/** Computes and caches the size of the live (not deleted) records in each sealed segment and archive. */
 export class LiveShares {
   readonly #known = new WeakMap<LiveSegment, LiveShare>();
   #pending: LiveSegment[] = [];
@@ -73,7 +73,7 @@ export class LiveShares {
   }
 
   /**
-   * Continues computing the live size of each segment. True: all sizes are known, as of the start of the computation.
+   * Continues computing the live size of each segment. Returns true if all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.
    */
   step(segments: readonly LiveSegment[], seen: string, floors: Floors): boolean {

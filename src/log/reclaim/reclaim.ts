@@ -19,7 +19,7 @@ import type { LogTuning } from "../tuning.ts";
 import { CHUNK, CHUNK_FIELDS, sourceOf } from "./archive-jobs.ts";
 import { type Floors, LiveShares, shareOf } from "./live-share.ts";
 
-/** For throttling, a byte read counts as this fraction of a byte written and synced. */
+/** For throttling compaction, a byte read counts as this fraction of a byte written and synced. */
 const READ_COST = 1 / 4;
 
 /** The inputs for one step of reclaiming disk space. */
@@ -27,7 +27,7 @@ export interface ReclaimView {
   readonly nowMs: number;
   readonly floors: Floors;
   readonly freeBytes: number;
-  /** The node refuses new records for lack of space, or soon will. */
+  /** Whether the node refuses new records for lack of disk space, or soon will. */
   readonly isShort: boolean;
 }
 
@@ -41,7 +41,7 @@ export interface ReclaimOptions {
   readonly tuning: LogTuning;
   /** Changes fields of the manifest, and calls `then` when it is durable. */
   readonly changeManifest: (changed: Partial<Manifest>, then: () => void) => void;
-  /** Called with files that are no longer part of the log, to close and remove them. */
+  /** Called with the files that compaction has taken out of the log, to close and delete them. */
   readonly reclaimed: (olds: readonly LiveSegment[]) => void;
   readonly onDamage: (segment: LiveSegment, message: string) => boolean;
 }
@@ -56,7 +56,7 @@ interface Run {
   bytes: number;
 }
 
-/** Reclaims the space of one log. */
+/** Runs compaction for one log: deletes or rewrites its files to reclaim the disk space of deleted records. */
 export class Reclaimer {
   /** Compaction metrics: counters since startup, and the last known amounts of live and dead bytes. */
   readonly probe = { runs: 0, files: 0, bytes: 0, liveBytes: 0, deadBytes: 0 };
@@ -70,7 +70,7 @@ export class Reclaimer {
   #isHurried = false;
   #allowance = 0;
   #view: ReclaimView | undefined;
-  /** Bytes of the files that are worth reclaiming, when last checked. */
+  /** Total size of the files that are worth compacting, as of the last check. */
   #waitingBytes = 0;
   #lastMs: number | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -82,14 +82,14 @@ export class Reclaimer {
     this.#shares = new LiveShares(options.tuning.rangesPerStepMax);
   }
 
-  /** Reclaims without pauses until there is nothing left to do. */
+  /** Turns off the throttling of compaction until there is no more disk space to reclaim. */
   hurry(): void {
     this.#isHurried = true;
     this.#settled = "";
     this.#notBeforeMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Replaces a damaged file by an archive of its live records, which were fetched from peers; undefined if it has none. */
+  /** Replaces a damaged file by an archive of its live records, which were fetched from peers. `archive` is undefined if it has none. */
   replace(damaged: LiveSegment, archive: LiveSegment | undefined, then: () => void): void {
     this.#switch([damaged], archive, then);
   }
@@ -148,7 +148,7 @@ export class Reclaimer {
     this.probe.deadBytes = total - live;
   }
 
-  /** Starts to reclaim the files that have enough dead space. Returns false if there are none. */
+  /** Starts a compaction of the files that have enough deleted records. Returns false if there are none. */
   #choose(sealed: readonly LiveSegment[], view: ReclaimView): boolean {
     const { host, segments, tuning } = this.#options;
     const { segmentsKept, reclaimPieceBytes } = tuning;
@@ -164,7 +164,7 @@ export class Reclaimer {
       some.reduce((sum, segment) => sum + segment.position, 0);
     this.#waitingBytes = bytesOf(waiting);
     const aboveBase = bytesOf(waiting.filter((segment) => segment.chain.index > baseIndex));
-    // A merge writes the whole base snapshot, so it must free at least as much space.
+    // Merging state deltas rewrites the whole base snapshot, so ask for a merge only if it lets compaction free at least that much space.
     this.wantsBase =
       aboveBase > 0 &&
       (this.#isHurried || view.isShort || aboveBase >= (host.manifest.base?.bytes ?? 0));
@@ -201,7 +201,7 @@ export class Reclaimer {
     );
   }
 
-  /** The first adjacent files that are mostly dead, as many as fit into one archive. */
+  /** Selects the first adjacent files whose records are mostly deleted, as many as compaction can rewrite into one archive file. */
   #sparse(
     all: readonly LiveSegment[],
     mayMove: (segment: LiveSegment) => boolean,
@@ -221,7 +221,7 @@ export class Reclaimer {
     return olds;
   }
 
-  /** Adjacent small archives that are worth merging. */
+  /** Selects adjacent small archive files that are worth merging into one. */
   #small(
     all: readonly LiveSegment[],
     mayMove: (segment: LiveSegment) => boolean,
@@ -379,7 +379,7 @@ export class Reclaimer {
     });
   }
 
-  /** Updates the set of segments. Files without live records need not be adjacent; files that were rewritten are. */
+  /** Takes compacted files out of the log's segment list. Files without live records need not be adjacent; rewritten files are. */
   #take(olds: readonly LiveSegment[], archive: LiveSegment | undefined, compacted: ChainEnd): void {
     const { segments } = this.#options;
     if (archive !== undefined) segments.reclaim(olds, archive, compacted);
@@ -389,7 +389,7 @@ export class Reclaimer {
   #failed(run: Run, error: FileError): void {
     const isSurvived = ["no_space", "damaged", "not_found"].includes(error.kind);
     if (!isSurvived) throw writeFailed("Cannot move records", error);
-    // The error message names the damaged file: one of the source files, or else the new archive.
+    // The error message names the damaged file: one of the compaction's source files, or else the new archive.
     const old = run.olds.find((segment) => error.message.includes(nameOf(segment)));
     this.#discard(run);
     if (error.kind === "damaged" && old !== undefined) this.#options.onDamage(old, error.message);

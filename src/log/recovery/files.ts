@@ -20,10 +20,10 @@ import { type LiveSegment, openArchive } from "../live-segment.ts";
 import { runJob } from "../run-job.ts";
 import { StateFileReader, verifyBase } from "../state/state-file.ts";
 
-/** Reports what was done, for the node's log: the name of an event and its fields. */
+/** Callback that writes a step of recovery to the node's log output: the name of an event and its fields. */
 export type Report = (event: string, fields: Readonly<Record<string, unknown>>) => void;
 
-/** The part of a segment that may contain write frames. */
+/** The byte range of a segment that may contain write frames (headers of disk writes). */
 export const markRange = (
   files: Files,
   header: SegmentHeader,
@@ -39,8 +39,8 @@ export const markRange = (
 };
 
 /**
- * Writes bytes again as they are, and syncs them. After a failed sync the kernel may have them in memory only, marked as
- * written: a start can read them, but no later sync would write them to the disk.
+ * Rewrites a range of a file with the same bytes, and syncs it. After a failed sync the kernel may have the bytes in
+ * memory only, marked as written: a start can read them, but no later sync would write them to the disk.
  */
 export function writeAgain(files: Files, name: string, from: number, to: number): void {
   const bytes = new Uint8Array(to - from);
@@ -59,7 +59,7 @@ export function prepareSegment(files: Files, header: SegmentHeader): void {
   });
 }
 
-/** Opens a sealed segment. Its index is still empty. */
+/** Opens a sealed segment during recovery. Its offset index is not loaded yet. */
 export function openSealed(
   files: Files,
   segment: SealedSegment,
@@ -103,7 +103,7 @@ export function openSealed(
   };
 }
 
-/** Opens an archive with its index. A lost index is made again. */
+/** Opens an archive file with its offset index during recovery. A missing or damaged index is rebuilt. */
 export function recoverArchive(
   files: Files,
   archive: ArchiveFile,
@@ -139,8 +139,8 @@ export function isWhole(files: Files, name: string): boolean {
 }
 
 /**
- * Loads the base snapshot into the state. Undefined if there is none, or if it is damaged but not needed: as long as no entry was
- * reclaimed, the log contains everything that the base does.
+ * Loads the base snapshot into the state. Returns undefined if there is no snapshot, or if it is damaged but not needed:
+ * as long as no entry was compacted, the log contains everything that the snapshot does.
  */
 export function foldBase(
   files: Files,

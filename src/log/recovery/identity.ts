@@ -1,4 +1,4 @@
-// Reads the small files at start: the node's identity, its term and vote, and the manifest; refuses with a message if they
+// Reads the metadata files at start: the node's identity, its term and vote, and the manifest; refuses with a message if they
 // cannot be used. If metadata is missing or damaged, no data is changed.
 
 import { assert } from "../../lib/assert.ts";
@@ -25,15 +25,12 @@ import {
 } from "../format/metadata.ts";
 import { replaceFile } from "../run-job.ts";
 
-/** What is needed to create a node's data directory. */
+/** The options for initializing a node's data directory. */
 interface IdentityOptions {
   readonly nodeId: string;
   /** Generates a random id of 32 hexadecimal digits. */
   readonly randomId: () => string;
-  /**
-   * Whether an empty directory becomes a single-node cluster. Otherwise the node waits until it is told which cluster it
-   * joins.
-   */
+  /** Whether a node with an empty data directory starts as a single-node cluster. Otherwise it waits until it is told which cluster it joins. */
   readonly startsAlone: boolean;
 }
 
@@ -53,7 +50,7 @@ const NO_MEMBERS: Membership = {
   members: [],
 };
 
-/** Reads the identity of the node. Creates one in an empty directory. Throws `FatalError`, `FileError`. */
+/** Reads the node's identity from its data directory. Creates a new identity if the directory is empty. Throws `FatalError`, `FileError`. */
 export function openIdentity(files: Files, options: IdentityOptions): Identity {
   const meta = readMeta(files);
   if (meta === undefined) return createIdentity(files, options);
@@ -67,7 +64,7 @@ export function openIdentity(files: Files, options: IdentityOptions): Identity {
   return { meta, hardState: state, stateCounter: counter };
 }
 
-/** Reads `meta.json`; undefined if there is none. Throws `FatalError`. */
+/** Reads the node's identity from `meta.json`; undefined if the file does not exist. Throws `FatalError`. */
 export function readMeta(files: Files): Meta | undefined {
   const bytes = readWhole(files, META_FILE);
   if (bytes === undefined) return undefined;
@@ -94,11 +91,11 @@ export function readPromises(files: Files): {
   return slot;
 }
 
-/** Sets up an empty directory. `meta.json` is written last, so its presence shows that the other files are complete. */
+/** Initializes an empty data directory. `meta.json` is written last, so its presence shows that the other files are complete. */
 function createIdentity(files: Files, options: IdentityOptions): Identity {
   const found = files.list().filter((name) => parseFileName(name) !== undefined);
   if (found.length > 0) {
-    // Without metadata, existing data must not be touched.
+    // A directory with data files but no `meta.json` must not be initialized: the existing data must stay untouched.
     throw unusable(
       `Cannot start: ${META_FILE} is missing, yet there is data, such as ${found.sort()[0]}`,
     );
@@ -126,17 +123,14 @@ export function writeIdentity(
   replaceFile(files, META_FILE, encodeChecked(meta));
 }
 
-/** Replaces the `state` file by one with a single slot. */
+/** Replaces the whole Raft `state` file by a new file in which only one of the two slots is filled. */
 function writeState(files: Files, counter: number, hardState: HardState): void {
   const slots = new Uint8Array(2 * STATE_SLOT_BYTES);
   slots.set(encodeStateSlot(counter, hardState), stateSlotPosition(counter));
   replaceFile(files, STATE_FILE, slots);
 }
 
-/**
- * Makes a node without a cluster a member of one. `meta.json` is written last, so its cluster id shows that the membership
- * is saved.
- */
+/** Saves that a node without a cluster has joined one. `meta.json` is written last, so its cluster id shows that the membership is saved. */
 export function joinCluster(
   files: Files,
   identity: Identity,
@@ -146,8 +140,8 @@ export function joinCluster(
   assert(identity.meta.clusterId === "", "A node must not join a second cluster");
   const hardState = { ...identity.hardState, membership };
   const stateCounter = identity.stateCounter + 1;
-  // Replaces the whole file instead of writing one slot. After a failed sync, the slot that was read may be in memory only,
-  // and this write would replace the other, durable one.
+  // Replace the whole Raft `state` file instead of writing one of its two slots. After a failed sync, the slot that was
+  // read may be in memory only, and a slot write would overwrite the other, durable slot.
   writeState(files, stateCounter, hardState);
   const meta = { ...identity.meta, clusterId };
   replaceFile(files, META_FILE, encodeChecked(meta));
@@ -164,7 +158,7 @@ export const hasSetAside = (files: Files): boolean => files.size(SET_ASIDE_FILE)
 /** Moves all data of a node to `quarantine/`, so that it can re-sync from its peers. Nothing is deleted. */
 export function setAside(files: Files): void {
   replaceFile(files, SET_ASIDE_FILE, encodeChecked({}));
-  // `meta.json` is moved last. If this is interrupted, the next start finds the rest unusable and moves it as well.
+  // `meta.json` is quarantined last. After an interruption, the next start finds the remaining files unusable and quarantines them too.
   const names = files
     .list()
     .filter(
@@ -175,8 +169,8 @@ export function setAside(files: Files): void {
 }
 
 /**
- * Removes files that interrupted jobs have left or that the manifest has replaced, if they can be made again. Archives that
- * the manifest does not list are moved to `quarantine/`.
+ * Deletes files that interrupted background jobs have left or that the manifest has replaced, if they can be rebuilt.
+ * Archives that the manifest does not list are moved to `quarantine/`.
  */
 export function removeLeftovers(files: Files, manifest: Manifest): void {
   const known = new Set([META_FILE, MANIFEST_FILE, STATE_FILE]);

@@ -64,24 +64,24 @@ export interface RecoveryOptions {
   /** Size of the segment that is created if the log has none to continue with. The start waits until it is filled with zeros. */
   readonly startSegmentBytes: number;
   /**
-   * Size of the segments that are prepared while the log is running. A smaller prepared segment may not hold the next write,
-   * and is removed.
+   * Size of the segments that are preallocated while the node runs. Recovery removes a smaller preallocated segment, which
+   * may not hold the next write.
    */
   readonly segmentBytes: number;
-  /** Returns 32 random hexadecimal digits. Used for a new incarnation when acknowledged entries are lost. */
+  /** Returns 32 random hexadecimal digits: the data directory's new incarnation (id) when acknowledged entries are lost. */
   readonly randomId: () => string;
-  /** A random number below 2^32, for salts. */
+  /** Returns a random number below 2^32, as the salt that seeds the checksums of a new segment. */
   readonly randomSalt: () => number;
-  /** Called with each item of the saved state (base and deltas), oldest first, before any entry is replayed. */
+  /** Called with each item of the saved state (snapshot and deltas), oldest first, before any log entry is replayed. */
   readonly fold: (item: CommandCursor) => void;
-  /** Called when all items passed to `fold` so far are invalid: the caller must reset its state to empty. */
+  /** Called when the saved state that recovery has passed to `fold` so far is invalid: the caller must reset its state to empty. */
   readonly startOver: () => void;
-  /** Called with each committed entry after the saved state, in order. */
+  /** Called in order with each committed log entry that the saved state does not include. */
   readonly replay: EntryVisitor;
   readonly report: Report;
 }
 
-/** A log that is ready for use. */
+/** The result of recovery at startup: a log that is ready for use. */
 export interface RecoveredLog {
   readonly meta: Meta;
   readonly manifest: Manifest;
@@ -89,19 +89,19 @@ export interface RecoveredLog {
   readonly stateCounter: number;
   /** Sealed segments and archives, in log order. */
   readonly sealed: readonly LiveSegment[];
-  /** The compaction point: the log has every entry after it. */
+  /** The last compacted entry (compaction point). The log has every entry after it. */
   readonly compacted: ChainEnd;
   readonly active: LiveSegment;
-  /** Header of a prepared segment; undefined if there is none. */
+  /** Header of the preallocated next segment; undefined if there is none. */
   readonly spare: SegmentHeader | undefined;
   readonly nextSequence: number;
   readonly topicIdMax: number;
   readonly replayedEntries: number;
   /** The last log entry that the recovered state includes, whether loaded from saved state or replayed. */
   readonly appliedChain: ChainEnd;
-  /** The entries after `appliedChain`: durable on this node, but not known to be committed. */
+  /** The log entries after the last applied one: durable on this node, but not known to be committed. */
   readonly unapplied: readonly Uint8Array[];
-  /** The first index of each term, as `[index, term]`, oldest first. */
+  /** The first log index of each Raft term, as `[index, term]`, oldest first. */
   readonly terms: readonly (readonly [number, number])[];
 }
 
@@ -109,18 +109,18 @@ export interface RecoveredLog {
 export const recover = (files: Files, options: RecoveryOptions): RecoveredLog =>
   withDamage(() => new Recovery(files, options).run());
 
-/** The segments that the manifest does not list, as a scan of their entries found them. */
+/** The result of scanning the unsealed segments at the end of the log, which the manifest does not list as sealed. */
 interface Tail {
   /** The unsealed segments that contain entries, and the active segment. */
   readonly live: LiveSegment[];
   /** Segments after the first invalid write. Recovery accepts none of their entries. */
   readonly behindFault: SegmentHeader[];
-  /** The last write of each segment. No write frame states yet that it is durable. */
+  /** The byte range of the last disk write in each unsealed segment. No later write has recorded yet that it is durable. */
   readonly lastWrites: Map<string, { readonly from: number; readonly to: number }>;
   spare: SegmentHeader | undefined;
   /** The segment in which the scan found invalid data, and what is wrong there. */
   fault: { readonly segment: LiveSegment; readonly text: string } | undefined;
-  /** The highest index that any file states to be durable. */
+  /** The highest log index that any file of the data directory reports as durable. */
   syncedIndex: number;
 }
 
@@ -128,7 +128,10 @@ interface Tail {
 class Recovery {
   readonly #files: Files;
   readonly #options: RecoveryOptions;
-  /** On a single-node cluster all durable entries are committed. Otherwise write frames state which entries were committed. */
+  /**
+   * Whether this node is the only voter, so that all its durable entries are committed. Otherwise the headers of its disk
+   * writes tell which entries were committed.
+   */
   readonly #decidesAlone: boolean;
   #meta: Meta;
   #manifest: Manifest;
@@ -136,19 +139,19 @@ class Recovery {
   #stateCounter: number;
   readonly #compacted: ChainEnd;
   #commitIndex = Number.MAX_SAFE_INTEGER;
-  /** The last entry that is part of the state or was accepted from the log so far. */
+  /** The last log entry that recovery has loaded with the saved state or accepted from a segment so far. */
   #chain = CHAIN_START;
   #appliedChain = CHAIN_START;
   #topicIdMax = 0;
   #replayedEntries = 0;
   readonly #unapplied: Uint8Array[] = [];
   readonly #sealed: LiveSegment[] = [];
-  /** The end of the segment that was recovered last. */
+  /** The last log entry of the segment that was recovered last. */
   #previous = CHAIN_START;
   #isBaseLost = false;
-  /** Becomes false once entries are replayed: after that, no more state deltas can be loaded. */
+  /** Whether recovery may still load state deltas. Becomes false once it has replayed a log entry. */
   #isFolding = true;
-  /** Empty segments. They are removed only when it is certain that the node starts: a start that is refused changes nothing. */
+  /** Empty segment files. Recovery deletes them only when it is certain that the node starts: a refused start changes nothing. */
   readonly #unneeded: string[] = [];
 
   constructor(files: Files, options: RecoveryOptions) {
@@ -188,7 +191,7 @@ class Recovery {
     const tail = this.#scanTail(open);
     const isDamaged = this.#chain.index < tail.syncedIndex || missing.length > 0;
     if (isDamaged) this.#acceptLoss(tail, missing);
-    // The newest slot of `state` is lost, and the older slot has a lower term than the log: later votes are unknown.
+    // The newer of the two slots in the Raft `state` file is lost, and the older has a lower term than the log: later votes are unknown.
     if (this.#chain.term > this.#hardState.term)
       throw unusable(
         `Cannot trust ${STATE_FILE}: the log ends in term ${this.#chain.term}, and the newest readable slot says ${this.#hardState.term}`,
@@ -199,7 +202,7 @@ class Recovery {
       this.#manifest.nextSequence,
       ...this.#files.list().map((name) => (parseFileName(name)?.sequence ?? 0) + 1),
     );
-    // An empty segment that stayed would look like a gap between the log and the segments that are created from now on.
+    // Delete empty segments: they would look like a gap between the log and the segments that are created from now on.
     for (const name of this.#unneeded) this.#files.remove(name);
     if (this.#unneeded.length > 0) this.#files.syncDirectory();
     if (tail.fault !== undefined) this.#endTornSegment(tail, isDamaged, nextSequence);
@@ -219,7 +222,7 @@ class Recovery {
       );
   }
 
-  /** Deletes files left by interrupted transfers, compaction runs and deletions. */
+  /** Deletes files left by interrupted snapshot transfers, compaction runs and deletions. */
   #removeIncoming(): void {
     const { incoming } = this.#manifest;
     for (const sequence of incoming) {
@@ -233,7 +236,7 @@ class Recovery {
   /** Finds out up to which entry the log was committed. @param open Headers of the segments that the manifest does not list. */
   #findCommitted(open: readonly SegmentHeader[]): void {
     const files = this.#files;
-    // A segment gets an index and a state delta only after its entries are applied, so these are committed.
+    // A segment gets an index and a state delta only after its entries are applied, so the entries of such a segment are committed.
     const derived = this.#manifest.segments.findLast(({ isDerived }) => isDerived);
     const marks = open.map((header) => findMarks(files, markRange(files, header)).commitIndex);
     this.#commitIndex = Math.max(this.#hardState.commitIndex, derived?.lastIndex ?? 0, ...marks);
@@ -270,7 +273,7 @@ class Recovery {
     };
     for (const segment of this.#manifest.segments) {
       openArchives(segment.firstIndex);
-      // Up to the compaction point there may be gaps between segments; after it there are none.
+      // Up to the last compacted entry there may be gaps between segments; after it there are none.
       if (segment.firstIndex > compactedIndex && this.#previous.index < compactedIndex)
         this.#previous = this.#compacted;
       const isUnbroken = segment.firstIndex === this.#previous.index + 1;
@@ -301,8 +304,8 @@ class Recovery {
       segment.isDerived && (isFolded || (this.#isFolding && isWhole(files, deltaName)));
     if (segment.isDerived && !isFolded) live.deltaBytes = files.size(deltaName) ?? 0;
     const hasDelta = isFolded || files.size(deltaName) !== undefined;
-    // From here on the entries are replayed instead. The index and state delta of this segment are written again in the
-    // background.
+    // From this segment on, recovery replays log entries instead of loading state deltas. The segment's index and state
+    // delta are rebuilt in the background.
     if (segment.isDerived && !hasTables && (this.#isFolding || !hasDelta)) live.isDerived = false;
     if (segment.isDerived && !hasTables && this.#isFolding) {
       if (!this.#isBaseLost) report("delta_rebuilt", { segment: sequence });
@@ -338,7 +341,7 @@ class Recovery {
     return live;
   }
 
-  /** Reads the segments that the manifest does not list, up to the first fault. */
+  /** Scans the unsealed segments at the end of the log, up to the first invalid data. */
   #scanTail(open: readonly SegmentHeader[]): Tail {
     const files = this.#files;
     const tail: Tail = {
@@ -357,7 +360,7 @@ class Recovery {
       const index = new GrowingIndex();
       const segment: LiveSegment = { ...freshSegment(header, this.#previous), index };
       const scan = { ...markRange(files, header), chain: this.#previous };
-      // After a fault no more entries are accepted. The later files are only searched for the highest index that was durable.
+      // After invalid data, recovery accepts no more entries. It only searches later segments for the highest log index that was durable.
       if (tail.fault !== undefined) {
         noteMarks(scan);
         tail.behindFault.push(header);
@@ -368,8 +371,8 @@ class Recovery {
       tail.lastWrites.set(name, { from: result.lastFrame, to: result.position });
       const isEmpty = result.position === SEGMENT_DATA_START && result.fault === undefined;
       if (isEmpty && tail.live.length > 0) {
-        // A prepared segment without entries. There can be a second one if the node stopped between taking the spare and
-        // writing to it.
+        // This is a preallocated segment without entries. There can be two of them if the node stopped after switching to
+        // a new segment and before writing to it.
         if (tail.spare === undefined && this.#isLargeEnough(header)) tail.spare = header;
         else this.#unneeded.push(name);
         continue;
@@ -396,8 +399,9 @@ class Recovery {
   }
 
   /**
-   * Acknowledged entries are lost. A single-node cluster refuses to start. A cluster member becomes a new incarnation: it has no
-   * vote until its peers have given the entries back, and nodes that relied on what it had acknowledged must ask again.
+   * Handles the loss of acknowledged log entries. A single-node cluster refuses to start. A cluster member becomes a new
+   * incarnation: it has no vote until its peers have given the entries back, and nodes that relied on what it had
+   * acknowledged must ask again.
    */
   #acceptLoss(tail: Tail, missing: readonly string[]): void {
     const last = tail.fault?.segment ?? tail.live.at(-1);
@@ -412,7 +416,7 @@ class Recovery {
     if (this.#decidesAlone) throw corrupt(what);
     this.#meta = { ...this.#meta, incarnation: this.#options.randomId() };
     replaceFile(this.#files, META_FILE, encodeChecked(this.#meta));
-    // Saves a lower commit index, so that another start before the entries are back does not report the same loss again.
+    // Saves a lower commit index, so that a restart before the lost entries are re-synced does not report the same loss again.
     const commitIndex = Math.min(this.#commitIndex, index);
     this.#hardState = { ...this.#hardState, commitIndex };
     this.#stateCounter += 1;
@@ -426,7 +430,7 @@ class Recovery {
       after_index: index,
       durable_index: tail.syncedIndex,
     });
-    // The rest of a damaged file is evidence: do not overwrite it, not even with zeros.
+    // The rest of a damaged segment is evidence for diagnosis: do not overwrite it, not even with zeros.
     if (last !== undefined && tail.live.includes(last))
       tail.fault ??= { segment: last, text: "the log ends" };
   }
@@ -444,7 +448,7 @@ class Recovery {
     removeLeftovers(this.#files, this.#manifest);
     const isChanged =
       this.#unneeded.length > 0 || fault !== undefined || missing.length > 0 || this.#isBaseLost;
-    // Unlist the unsealed segments before some are removed: after a crash, recovery must not report them as missing.
+    // Remove the unsealed segments from the manifest before deleting some: after a crash, recovery must not report them as missing.
     if (isChanged) this.#saveManifest({ open: [] });
   }
 
@@ -453,7 +457,7 @@ class Recovery {
     replaceFile(this.#files, MANIFEST_FILE, encodeChecked(this.#manifest));
   }
 
-  /** Ends the last segment where its whole entries end: the log continues in another file. A torn tail was never acknowledged. */
+  /** Seals a segment with a torn write after its last complete entry; the log continues in another file. A torn write was never acknowledged. */
   #endTornSegment(tail: Tail, isDamaged: boolean, nextSequence: number): void {
     const files = this.#files;
     const torn = tail.live.pop();
@@ -467,7 +471,7 @@ class Recovery {
         fault: tail.fault?.text,
       });
     if (torn.chain.index >= torn.firstIndex) {
-      // The segments before the torn one are complete, so the manifest can list all of them, in order.
+      // The segments before the one with the torn write are complete, so the manifest can list all of them, in order.
       const ended = [...tail.live.splice(0), torn];
       this.#saveManifest({
         nextSequence,

@@ -1,5 +1,5 @@
-// Makes a new base snapshot from a damaged one: from its intact blocks, and from what the remaining records show about their
-// partitions. The new base ends at the compaction point, because the log contains every change after it.
+// Rebuilds a damaged state snapshot (base): from its intact blocks, and from what the remaining records show about their
+// partitions. The new snapshot ends at the last compacted entry, because the log contains every change after it.
 
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
@@ -13,8 +13,8 @@ import { STATE_BLOCK_HEADER_BYTES, STATE_HEADER_BYTES } from "../state/state-fil
 import type { RepairNotes } from "./notes.ts";
 
 /**
- * Blocks above this size, which contain one large value, are not searched for after damage: testing their checksums would
- * take hours.
+ * Maximum size of a snapshot block that a repair searches for after damage. Larger blocks contain one large value, and
+ * testing their checksums would take hours.
  */
 const FOUND_BYTES_MAX = 1 << 20;
 
@@ -24,10 +24,10 @@ const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 /** The intact part of a damaged base snapshot. */
 export class SalvagedBase {
   readonly #notes: RepairNotes;
-  /** The compaction point, at which the new base snapshot ends. */
+  /** The last compacted log entry, at which the rebuilt base snapshot ends. */
   readonly #end: ChainEnd;
   readonly #items = new DeltaBuilder();
-  /** Whether the part with the topics is intact. */
+  /** Whether the part of the damaged snapshot that lists the topics is intact. */
   #hasAllTopics = true;
 
   /** Reads the base snapshot `name`. Keeps all its items in memory. */
@@ -47,7 +47,7 @@ export class SalvagedBase {
       }
     };
     for (const item of wholeItems(files, name, damaged)) {
-      // Items are sorted by kind, and topics come first.
+      // A snapshot's items are sorted by command kind, and topics come first.
       isPastTopics ||= item.kind > COMMAND.topicDeleted && item.kind !== COMMAND.featureLevel;
       notes.take(item);
       if (item.kind === COMMAND.remembered) item.remembered(outcome);
@@ -59,19 +59,19 @@ export class SalvagedBase {
     }
   }
 
-  /** Rebuilds the partitions' end offsets and sizes, which only the base had, from the records in segments and archives. */
+  /** Rebuilds the partitions' end offsets and sizes, which only the damaged snapshot had, from the records in segments and archives. */
   complete(files: Iterable<{ readonly index: SegmentIndex; readonly lastIndex: number }>): void {
     const notes = this.#notes;
     const { bytesBelow, ends, floors } = notes.outline;
     notes.mending = this.#items;
     const firsts = new Map<number, number>();
-    /** Live bytes per partition, up to the compaction point. Replaying the log adds the bytes after that point. */
+    /** Bytes of live records per partition, up to the last compacted entry. Replaying the log adds the bytes after that entry. */
     const bytes = new Map<number, number>();
     for (const { index, lastIndex } of files)
       for (const { key, firstOffset, nextOffset, bytes: held } of index.ranges()) {
         const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
         const partition = key % PARTITIONS_PER_TOPIC_MAX;
-        // If the snapshot lost topics, recreate this one. It may have been deleted on purpose: the operator can delete it again.
+        // If the snapshot lost topics, recreate the topic of these records. If it had been deleted on purpose, the operator can delete it again.
         const created = this.#hasAllTopics
           ? undefined
           : notes.outline.topicOf({ topicId, partition });
@@ -101,7 +101,7 @@ export class SalvagedBase {
     }
   }
 
-  /** Writes the new base snapshot. */
+  /** Writes the rebuilt base snapshot to a file. */
   write(files: Files, name: string, sequence: number, clusterId: string): void {
     files.remove(name);
     this.#items.write(files, name, sequence, clusterId, this.#end);
@@ -109,7 +109,7 @@ export class SalvagedBase {
 }
 
 /**
- * Returns every item of the intact blocks; valid until the next one is requested.
+ * Yields every item in the intact blocks of a damaged snapshot. An item is valid until the next one is requested.
  * @param damaged Called for each damaged block, before the next item is returned, with the items that it seems to contain.
  */
 function* wholeItems(
@@ -140,7 +140,7 @@ function* wholeItems(
     }
     isBehindDamage = false;
     position = end;
-    // Copy the block, because the caller may read the same file before it requests the next item.
+    // Copy the snapshot block, because the caller may read the same file before it requests the next item.
     const block = window.bytes.slice(start, start + length);
     item.reset(block, viewOf(block), 0, length);
     while (item.next()) yield item;

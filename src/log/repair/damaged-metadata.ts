@@ -1,5 +1,5 @@
 // Reads the metadata files of a single-node cluster. A damaged or missing one is rebuilt from the others and the log, except
-// `state`: without it, nothing shows that the node had no peers.
+// the Raft `state` file: without it, nothing shows that the node had no peers.
 
 import { FatalError } from "../../lib/fatal.ts";
 import { isAlone } from "../../model/cluster.ts";
@@ -11,7 +11,7 @@ import { type HardState, MANIFEST_FILE, META_FILE, type Meta } from "../format/m
 import { readMeta, readPromises } from "../recovery/identity.ts";
 import { headerOf } from "./damaged-segment.ts";
 
-/** The contents of the metadata files, read or rebuilt. */
+/** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */
 interface Metadata {
   readonly meta: Meta;
   readonly hardState: HardState;
@@ -21,7 +21,7 @@ interface Metadata {
   readonly isManifestLost: boolean;
 }
 
-/** Reads the metadata files, and adds what is wrong to `problems`. Throws `FatalError`. */
+/** Reads the metadata files of a data directory for a repair, and adds what is wrong with them to `problems`. Throws `FatalError`. */
 export function readMetadata(files: Files, problems: string[]): Metadata {
   const { state: hardState } = readPromises(files);
   const { membership } = hardState;
@@ -55,11 +55,11 @@ function metaOf(files: Files, nodeId: string, { membership }: HardState): Meta |
     .find((id) => id !== undefined);
   const member = membership.members.find((known) => known.nodeId === nodeId);
   if (clusterId === undefined || member === undefined) return undefined;
-  // The feature level of the log is not known here, so state the higher format.
+  // The feature level of the log is not known here, so the rebuilt `meta.json` gets the higher format version.
   return { format: dataFormat(1), nodeId, clusterId, incarnation: member.incarnation };
 }
 
-/** Reads a file; undefined if it is missing or damaged. A file of a newer version is not damaged, and throws. */
+/** Reads a metadata file; undefined if it is missing or damaged. Throws for a file of a newer format version, which is not damage. */
 function readable<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -1,4 +1,4 @@
-// Reads a damaged segment: finds every intact write, in order, and the damaged places. A write is recognized by its frame,
+// Reads a damaged segment: finds every intact write, in order, and the damaged places. A write is recognized by its header (frame),
 // which contains the segment's salt and its own position. So a record that looks like an entry is not mistaken for one.
 
 import { viewOf } from "../../lib/bytes.ts";
@@ -30,15 +30,15 @@ const CRC_POLYNOMIAL = 0xed_b8_83_20;
 
 /** How far a damaged segment can be read. */
 export interface WholeEnd {
-  /** Position after the last intact entry. */
+  /** Byte position after the last intact log entry of the damaged segment. */
   readonly position: number;
   readonly chain: ChainEnd;
-  /** The highest index that a write frame states to be durable. */
+  /** The highest log index that a write frame (header of one disk write) in the segment reports as durable. */
   readonly syncedIndex: number;
 }
 
 /**
- * Visits all entries with a valid checksum. The visitor must verify their records.
+ * Visits all log entries of a damaged segment that have a valid checksum. The visitor must verify their records.
  * @param damaged Called for each unreadable range, before the entry after it is visited.
  */
 export function visitWhole(
@@ -78,7 +78,7 @@ export function visitWhole(
   }
 }
 
-/** Visits the entry at `position`, if it is intact and follows the one before. Returns where to continue. */
+/** Visits the log entry at `position`, if it is intact and follows the previous entry. Returns where the scan continues. */
 function visitFollowing(
   files: ReadableFiles,
   name: string,
@@ -109,7 +109,7 @@ export function writtenEnd(files: ReadableFiles, name: string): number {
   return 0;
 }
 
-/** The header of a segment; undefined if it is damaged. */
+/** Reads the header of a segment file; undefined if the header is damaged. */
 export function headerOf(files: ReadableFiles, name: string): SegmentHeader | undefined {
   const head = new Uint8Array(SEGMENT_DATA_START);
   const header = decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
@@ -117,8 +117,8 @@ export function headerOf(files: ReadableFiles, name: string): SegmentHeader | un
 }
 
 /**
- * The salt of a segment: from its header, or, if that is damaged, computed from its first write frame. Undefined if neither
- * is possible.
+ * Returns a segment's salt (the seed of its frame checksums): from its header, or, if that is damaged, computed from its
+ * first write frame. Undefined if neither is possible.
  */
 export function saltOf(files: ReadableFiles, name: string): number | undefined {
   if (files.size(name) === undefined) return undefined;
@@ -131,7 +131,7 @@ export function saltOf(files: ReadableFiles, name: string): number | undefined {
   const sum = view.getUint32(SEGMENT_DATA_START + 4, true);
   const salt = seedOf(head.subarray(SEGMENT_DATA_START + 8), sum);
   const isFrame = readFrame(head, view, SEGMENT_DATA_START, SEGMENT_DATA_START, salt, newFrame());
-  // Some CRC seed fits any bytes and any checksum, so the computed salt counts only if a second frame matches it.
+  // Any bytes match any checksum under some CRC seed, so the computed seed (salt) counts only if a second write frame matches it too.
   const next = findFrames(files, {
     name,
     salt,

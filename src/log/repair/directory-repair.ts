@@ -1,4 +1,4 @@
-// Repairs the directory of a single-node cluster, so that it can start although its log is damaged in a part that a start
+// Repairs the data directory of a single-node cluster, so that it can start although its log is damaged in a part that a start
 // needs. Lost entries become a damaged range of the log, like damage in a sealed segment: reads of the range fail with the
 // next readable offset, all other records are served, and no offset is assigned twice. Damaged files stay in use for their
 // intact records.
@@ -37,34 +37,34 @@ import { type LostRecords, RepairNotes } from "./notes.ts";
 import { type ArchivePart, lostPart, readPart, type SegmentPart } from "./parts.ts";
 import { readAround } from "./salvage.ts";
 
-/** What a repair would do. */
+/** What a repair of a damaged data directory would do. */
 export interface RepairPlan {
   readonly nodeId: string;
-  /** The problems that were found, one sentence each. Empty: the directory needs no repair. */
+  /** The problems found in the data directory, one sentence each. Empty if the directory needs no repair. */
   readonly problems: readonly string[];
   readonly lost: readonly LostRecords[];
-  /** Number of lost entries. Besides records, they may have changed topics, groups and keys. */
+  /** Number of lost log entries. Besides records, they may have contained changes to topics, groups and keys. */
   readonly lostEntries: number;
   /**
-   * Above 0: the end of the log is lost, and its length is not known. Every partition skips this many offsets, which is more
-   * than can have been assigned.
+   * Number of offsets that every partition skips because the end of the log is lost and its length is unknown: more than
+   * can have been assigned. Otherwise 0.
    */
   readonly skippedOffsets: number;
-  /** When the last intact entry was written. */
+  /** The time at which the last intact log entry was written, in milliseconds. */
   readonly lastWholeMs: number;
-  /** Changes the directory. If it is interrupted, the repair can be planned and applied again. Throws `FileError`. */
+  /** Applies the repair to the data directory. If interrupted, the repair can be planned and applied again. Throws `FileError`. */
   readonly apply: () => void;
 }
 
-/** Assumed size of a missing file, if no other file shows it. */
+/** The size that a repair assumes for a missing segment file, if no other file shows the segment size. */
 const SEGMENT_BYTES = 64 << 20;
-/** Plans the repair of a directory that no node has open. Changes nothing. Throws `FatalError`, `FileError`. */
+/** Plans the repair of a data directory that no node has open. Changes nothing. Throws `FatalError`, `FileError`. */
 export const planRepair = (files: Files, randomSalt: () => number): RepairPlan =>
   withDamage(() => new Repair(files, randomSalt).plan());
 
 class Repair {
   readonly #files: Files;
-  /** The files of the directory. Unreadable bytes are replaced instead of throwing an error. */
+  /** Read access to the data directory's files that returns filler for unreadable bytes instead of throwing an error. */
   readonly #readable: ReadableFiles;
   readonly #randomSalt: () => number;
   readonly #meta: Meta;
@@ -77,16 +77,16 @@ class Repair {
   /** The intact part of a damaged base snapshot. Needed if the log no longer contains everything that the base did. */
   #salvaged: SalvagedBase | undefined;
   readonly #notes = new RepairNotes();
-  /** Segments in log order. */
+  /** The segments of the repaired log, in log order. */
   #parts: SegmentPart[] = [];
   readonly #archives: ArchivePart[] = [];
-  /** Prepared segments without entries. */
+  /** Names of preallocated segment files that contain no log entries. */
   readonly #unused: string[] = [];
-  /** Files of which nothing can be read. */
+  /** Names of log files that are so damaged that nothing in them can be read. */
   readonly #hopeless: string[] = [];
   #nextSequence: number;
   readonly #compacted: ChainEnd;
-  /** The last entry of the log that was found so far. */
+  /** The last log entry that the repair has found so far. */
   #end: ChainEnd;
 
   constructor(files: Files, randomSalt: () => number) {
@@ -116,7 +116,7 @@ class Repair {
     for (const segment of segments) this.#addSealed(segment);
     for (const archive of archives) this.#addArchive(archive);
     this.#addOpen();
-    // If the beginning of the log was reclaimed, only the manifest tells which base snapshot and archives replace it.
+    // If the beginning of the log was compacted, only the manifest tells which base snapshot and archives replace it.
     if (this.#isManifestLost && this.#parts[0]?.sealed.firstIndex !== 1)
       throw unusable(
         `Cannot repair the directory: ${MANIFEST_FILE} is missing or damaged, and the log does not begin at its first entry. Restore a backup, or save the records: ayder export`,
@@ -169,7 +169,7 @@ class Repair {
     while (reader.next()) this.#notes.take(reader.item);
   }
 
-  /** Adds a sealed segment. If its index and delta are intact, its contents are known even if the segment itself is lost. */
+  /** Adds a sealed segment to the repaired log. If its index and state delta are intact, its contents are known even if it is lost. */
   #addSealed(segment: SealedSegment): void {
     const { sequence, lastIndex, validBytes, isDerived } = segment;
     const name = fileName(sequence, "log");
@@ -224,7 +224,7 @@ class Repair {
     return part;
   };
 
-  /** Notes the records of a file that is missing or shorter than it was. Its index lists them. */
+  /** Notes the lost records of a segment or archive that is missing or truncated. The file's index tells which records they are. */
   #loseFile(name: string, index: SegmentIndex): void {
     const size = this.#files.size(name);
     this.#notes.problems.push(
@@ -234,7 +234,7 @@ class Repair {
       this.#notes.lose({ key, from, to });
   }
 
-  /** Adds the newest segments, which the manifest does not describe. */
+  /** Adds the newest segments, which the manifest does not describe, to the repaired log. */
   #addOpen(): void {
     const missing = missingFiles(this.#files, this.#manifest);
     for (const name of missing)
@@ -247,7 +247,7 @@ class Repair {
       .map((file) => file?.sequence ?? 0)
       .filter((sequence) => !known.has(sequence) && sequence >= this.#manifest.openFrom)
       .sort((left, right) => left - right);
-    /** Bytes found after the last intact entry, and an upper bound for the bytes that were written there. */
+    /** Number of bytes found after the last intact log entry, and an upper bound for the bytes that were written there. */
     let tornBytes = 0;
     let room = 0;
     let newest = 0;
@@ -255,7 +255,7 @@ class Repair {
       const name = fileName(sequence, "log");
       const size = this.#files.size(name) ?? 0;
       const header = headerOf(this.#readable, name);
-      // The file was copied from another log. A start moves it to `quarantine/`.
+      // The segment file was copied from another cluster's log. The next start moves it to `quarantine/`.
       if (header !== undefined && header.clusterId !== this.#meta.clusterId) continue;
       const salt = saltOf(this.#readable, name);
       const found = this.#read(sequence, salt, size, this.#end);
@@ -294,7 +294,7 @@ class Repair {
     this.#notes.lostBytes += tornBytes + behind.length * this.#missingBytes;
   }
 
-  /** Assumed size of a missing file. The first file of a directory is smaller than the others. */
+  /** The size that the repair assumes for a missing segment file. The first segment of a data directory is smaller than the others. */
   get #missingBytes(): number {
     const sizes = this.#files
       .list()
@@ -303,7 +303,7 @@ class Repair {
     return sizes.length > 1 ? Math.max(...sizes) : SEGMENT_BYTES;
   }
 
-  /** Adds a placeholder file for the entries that are lost before a segment. */
+  /** Adds a placeholder segment for the log entries that are lost before a segment. */
   #bridge({ firstIndex, previousChecksum: checksum }: SealedSegment): void {
     const next = this.#end.index + 1;
     if (firstIndex <= next) return;

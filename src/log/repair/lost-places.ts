@@ -8,16 +8,16 @@ import { type ChainEnd, ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { Gap, RepairNotes } from "./notes.ts";
 import type { ArchivePart, SegmentPart } from "./parts.ts";
 
-/** A record takes at least this many bytes of the log. */
+/** Minimum number of bytes that a record takes in the log. */
 export const RECORD_BYTES_MIN = 2;
-/** Upper bound for rocket (in-memory) topics: a command of more than 66 bytes reserves 65,536 offsets. */
+/** Most offsets that one lost log byte can stand for in a rocket (in-memory) topic: a command of over 66 bytes reserves 65,536 offsets. */
 const ROCKET_OFFSETS_PER_BYTE = 1000;
 
-/** Makes a placeholder file for lost entries up to `chain`, and for lost offsets. */
+/** Creates a placeholder segment for lost log entries up to `chain`, and for lost offsets. */
 export type MakeLost = (firstIndex: number, chain: ChainEnd, gaps: readonly Gap[]) => SegmentPart;
 
 /**
- * Accounts for every live offset of every partition. Each end offset advances by more offsets than can have been lost.
+ * Covers every lost live offset of every partition with a placeholder segment. Each end offset advances by more offsets than can have been lost.
  * @returns The segments in log order, including the placeholders for lost entries.
  */
 export function coverLost(

@@ -1,4 +1,4 @@
-// Collects what a repair finds in a directory: problems, lost records, and commands that the state needs and no file
+// Collects what a repair finds in a data directory: problems, lost records, and commands that the state needs and no file
 // contains any more.
 
 import { ByteWriter, viewOf } from "../../lib/bytes.ts";
@@ -20,30 +20,27 @@ export interface LostRecords {
   readonly nextOffset: number;
 }
 
-/** Offsets `[from, to)` of a partition. */
+/** A range of lost offsets `[from, to)` of a partition. */
 export interface Gap {
   readonly key: number;
   readonly from: number;
   readonly to: number;
 }
 
-/** The findings of a repair. Commands must be added in log order. */
+/** Collects what a repair finds in a damaged data directory. The log's commands must be added in log order. */
 export class RepairNotes {
   readonly outline = new StateOutline();
-  /** The problems that were found, one sentence each. */
+  /** The problems that the repair found in the data directory, one sentence each. */
   readonly problems: string[] = [];
   lostEntries = 0;
-  /** Bytes of the log whose contents are not known. */
+  /** Number of bytes of the damaged log whose contents are lost. */
   lostBytes = 0;
-  /** The highest index that any file states to be durable. */
+  /** The highest log index that any file of the data directory reports as durable. */
   syncedIndex = 0;
   /** The file of state changes into which a repair writes replacements for lost commands, such as a topic's creation. */
   mending: DeltaBuilder | undefined;
   readonly #lost: LostRecords[] = [];
-  /**
-   * The value of `lostBytes` at the last command of each partition. What the partition had lost before that command is
-   * known.
-   */
+  /** The value of `lostBytes` at each partition's last readable command. The partition's losses before that command are already known. */
   readonly #lostBefore = new Map<number, number>();
   /** Topics whose `topicCreated` command is lost, each with the command that replaces it. */
   readonly #created = new Map<
@@ -51,7 +48,7 @@ export class RepairNotes {
     { readonly into: DeltaBuilder; readonly command: ControlCommand }
   >();
 
-  /** Adds a command that was read. */
+  /** Adds an intact command of the damaged log to the repair's findings. */
   take(item: CommandCursor): void {
     const { kind } = item;
     if (kind === COMMAND.chunk || kind === COMMAND.progressed)
@@ -60,24 +57,24 @@ export class RepairNotes {
     if (missing !== undefined) this.mend(missing);
   }
 
-  /** Adds a replacement for a lost command. */
+  /** Adds a command that the repair has made up to replace a lost one, such as a topic's creation. */
   mend(command: ControlCommand): void {
     const into = this.mending;
     if (into === undefined) return;
-    // Further commands may show that the topic has more partitions. It is created where it was first needed, with the final
-    // number of partitions.
+    // Later commands may show that the lost topic has more partitions. So it is recreated where it was first needed, with
+    // the final number of partitions.
     if (command.kind === "topicCreated") {
       const first = this.#created.get(command.topicId);
       this.#created.set(command.topicId, { into: first?.into ?? into, command });
     } else add(into, command);
   }
 
-  /** Writes the replacements for lost commands. Call after all commands were added. */
+  /** Writes the commands with which the repair replaces lost ones. Call after all commands of the log were added. */
   finish(): void {
     for (const { into, command } of this.#created.values()) add(into, command);
   }
 
-  /** Notes lost records. Those below the start offset were deleted before and do not count. */
+  /** Notes lost records of a partition. Those below its start offset were already deleted and do not count. */
   lose({ key, from, to }: Gap): void {
     const firstOffset = Math.max(from, this.outline.floors.get(key) ?? 0);
     const topic = this.outline.topicAt(key)?.name;

@@ -18,7 +18,7 @@ import { DeltaBuilder } from "../state/delta.ts";
 import { headerOf, visitWhole } from "./damaged-segment.ts";
 import type { Gap, RepairNotes } from "./notes.ts";
 
-/** A segment, as the new manifest describes it. */
+/** A segment of the repaired log, as the new manifest describes it. */
 export interface SegmentPart {
   readonly sealed: SealedSegment;
   readonly salt: number;
@@ -29,14 +29,14 @@ export interface SegmentPart {
   readonly isMade: boolean;
 }
 
-/** An archive, with its index. */
+/** An archive file of the repaired log, with its offset index. */
 export interface ArchivePart {
   readonly archive: ArchiveFile;
   readonly index: SegmentIndex;
   readonly isMade: boolean;
 }
 
-/** Reads the intact entries of a segment, and builds its index and state delta from them. Undefined if there are none. */
+/** Reads the intact log entries of a segment, and builds its index and state delta from them. Undefined if no entry is intact. */
 export function readPart(
   files: ReadableFiles,
   notes: RepairNotes,
@@ -100,8 +100,8 @@ export function readPart(
 }
 
 /**
- * Adds the commands of an entry, and notes which records are lost before it and in it. Returns whether its own records are
- * intact.
+ * Adds a log entry's commands to the repair's findings, and notes which records are lost before and in the entry. Returns
+ * whether the entry's own records are intact.
  */
 function takeCommands(
   notes: RepairNotes,
@@ -150,7 +150,7 @@ export function lostPart(
     lastTimestampMs: chain.timestampMs,
     previousChecksum: 0,
     terms: [],
-    // The file contains zeros, which are not a valid entry.
+    // The placeholder segment contains zeros, which are not a valid log entry.
     validBytes: SEGMENT_DATA_START + ENTRY_HEADER_BYTES,
     isDerived: true,
   };

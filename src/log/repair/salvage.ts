@@ -21,7 +21,7 @@ import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
 import { StateFileReader } from "../state/state-file.ts";
 
-/** Consecutive records of one partition; valid until the next ones are requested. */
+/** Consecutive records of one partition, salvaged from a damaged log. Valid until the next records are requested. */
 export interface SalvagedRecords {
   readonly topicId: number;
   /** Name of the topic; undefined if the command that created it is lost. */
@@ -47,13 +47,13 @@ export interface MissingRecords {
   readonly endOffset: number;
 }
 
-/** A file with entries, and the range of entries that belong to the log. */
+/** A segment or archive that salvage has found, and the range of its entries that belong to the log. */
 interface SalvagedFile {
   readonly name: string;
   readonly sequence: number;
   readonly isArchive: boolean;
   firstIndex: number;
-  /** Entries from this index on were replaced by those of a later file. */
+  /** The file's log entries from this index on were replaced by those of a later file. */
   endIndex: number;
 }
 
@@ -62,32 +62,32 @@ export type SalvageableFiles = Pick<Files, "list" | "read" | "size">;
 
 /** Log entries start at file positions that are a multiple of this number. */
 const ALIGNMENT = 8;
-/** Filler for bytes that the disk cannot read. */
+/** The byte value with which salvage fills the sectors that the disk cannot read. */
 export const UNREADABLE_BYTE = 0xff;
 
-/** Options for reading a log. */
+/** Options for salvaging the records of a damaged log. */
 export interface SalvageOptions {
-  /** Log entries after this index are ignored. */
+  /** Salvage ignores the log entries after this index. */
   readonly lastIndex?: number;
   /**
-   * Called with every command and the index up to which it is valid: first those of saved state, then those of entries,
-   * roughly in log order. Valid during the call.
+   * Called with every salvaged command and the log index up to which it is valid: first the commands of saved state, then
+   * those of log entries, roughly in log order. The command is valid only during the call.
    */
   readonly onCommand?: (command: CommandCursor, index: number) => void;
 }
 
-/** Reads the intact records of one directory. */
+/** Salvages the intact records of one data directory, which may be damaged. */
 export class Salvage {
   /** Number of damaged file regions: those that contain neither a valid log entry nor unused space. */
   damagedPlaces = 0;
-  /** The records that `records` did not find, once it has finished. */
+  /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
   readonly missing: MissingRecords[] = [];
   readonly #files: SalvageableFiles;
   readonly #names = new Map<number, string>();
   readonly #deleted = new Set<number>();
-  /** The first offset that was not deleted, by partition. */
+  /** The start offset (first offset that was not deleted) of each partition. */
   readonly #floors = new Map<number, number>();
-  /** The offset after the last returned record, by partition. */
+  /** For each partition, the offset after the last record that was salvaged. */
   readonly #ends = new Map<number, number>();
   /** The next offset of each partition, according to the saved state. */
   readonly #expectedEnds = new Map<number, number>();
@@ -102,7 +102,7 @@ export class Salvage {
     this.#onCommand = options.onCommand ?? (() => undefined);
   }
 
-  /** Reads all commands once. `records` does this too, if it was not called before. */
+  /** Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet. */
   look(): void {
     if (this.#logFiles !== undefined) return;
     const commands = new CommandCursor();
@@ -111,10 +111,7 @@ export class Salvage {
     this.damagedPlaces = 0;
   }
 
-  /**
-   * Returns all intact records; those of a partition come in the order of their offsets. Reads the directory twice. Throws
-   * `FileError`.
-   */
+  /** Yields all intact records of the data directory, in offset order within each partition. Reads the directory twice. Throws `FileError`. */
   *records(): Generator<SalvagedRecords> {
     const commands = new CommandCursor();
     this.look();
@@ -166,7 +163,7 @@ export class Salvage {
     return { ...place, bytes, start, end };
   }
 
-  /** Reads names, deletions and start offsets from base snapshots and deltas. A damaged file is read up to the damage. */
+  /** Reads topic names, topic deletions and start offsets from base snapshots and deltas. A damaged file is read up to the damage. */
   #readStateFiles(commands: CommandCursor): void {
     for (const name of this.#files.list()) {
       const kind = parseFileName(name)?.kind;
@@ -185,7 +182,7 @@ export class Salvage {
     }
   }
 
-  /** Reads all entries once for their commands, and puts the files in log order. */
+  /** Reads the commands of all log entries once, and returns the log's files in log order. */
   #look(commands: CommandCursor): readonly SalvagedFile[] {
     const files: SalvagedFile[] = [];
     for (const name of this.#files.list().sort()) {
@@ -210,7 +207,7 @@ export class Salvage {
       if (file.firstIndex !== never) files.push(file);
     }
     const segments = files.filter(({ isArchive }) => !isArchive);
-    // When uncommitted entries were dropped, the log continued in a new file. The old file may still contain them.
+    // When uncommitted entries were truncated, the log continued in a new segment. The old segment may still contain them.
     for (const file of segments)
       for (const later of segments)
         if (later.sequence > file.sequence && later.firstIndex > file.firstIndex)
@@ -240,7 +237,7 @@ export class Salvage {
     }
   }
 
-  /** The entries of a file that have a valid checksum. After damage it continues with the next intact one. */
+  /** Yields a file's log entries that have a valid checksum. After damage, continues with the next intact entry. */
   *#entries(name: string): Generator<{
     readonly bytes: Uint8Array;
     readonly view: DataView;
@@ -275,13 +272,13 @@ export class Salvage {
     }
   }
 
-  /** Reads a file. Unreadable bytes are replaced by ones that cannot begin an entry. */
+  /** Reads a log file. Unreadable bytes are replaced by filler that cannot begin a log entry. */
   read(name: string, position: number, into: Uint8Array): number {
     return readAround(this.#files, name, position, into);
   }
 }
 
-/** Reads a file. Every sector that the disk cannot read is filled with bytes that cannot begin an entry or match a checksum. */
+/** Reads a log file. Every sector that the disk cannot read is filled with bytes that cannot begin a log entry or match a checksum. */
 export function readAround(
   files: ReadableFiles,
   name: string,

@@ -1,4 +1,4 @@
-// Follows the topics, partitions and namespaces in a log, as far as a repair needs them. If commands are lost, later ones
+// Tracks the topics, partitions and namespaces in a log, as far as a repair needs them. If commands are lost, later ones
 // may refer to a topic or namespace that was never created. `take` returns the missing command, so that the state can be
 // loaded.
 
@@ -16,22 +16,22 @@ export interface OutlinedTopic {
   readonly isRocket: boolean;
 }
 
-/** Tracks which topics, partitions and namespaces exist. Must be given all commands and saved items in log order. */
+/** Tracks which topics, partitions and namespaces exist. Must get all commands of saved state and log, in log order. */
 export class StateOutline {
   readonly topics = new Map<number, OutlinedTopic>();
-  /** The first offset that was not deleted, by partition. */
+  /** The start offset (first offset that was not deleted) of each partition. */
   readonly floors = new Map<number, number>();
   /** Stored bytes of all records that were ever below the start offset, by partition. */
   readonly bytesBelow = new Map<number, number>();
-  /** The next offset, by partition; for a rocket topic the end of the reserved offsets. */
+  /** The next offset of each partition; for a rocket (in-memory) topic, the end of its reserved offsets. */
   readonly ends = new Map<number, number>();
-  /** Names of topics by id, from a damaged file. They may be wrong. */
+  /** Topic names by id, read from a damaged part of a file. The names may be wrong. */
   readonly likelyNames = new Map<number, string>();
   readonly #ids = new Map<string, number>();
   readonly #deleted = new Set<number>();
   readonly #namespaces = new Set<number>();
 
-  /** Adds the next command. If it depends on a lost command, returns a replacement for the lost one. */
+  /** Processes the next command of the log under repair. If it depends on a lost command, returns a replacement for the lost one. */
   take(item: CommandCursor): ControlCommand | undefined {
     switch (item.kind) {
       case COMMAND.chunk:
@@ -61,7 +61,7 @@ export class StateOutline {
         const holder = this.#ids.get(name) ?? topicId;
         this.#ids.set(name, Math.max(holder, topicId));
         this.topics.set(topicId, { name, partitions, isRocket: mode === ROCKET });
-        // Names are unique and ids only grow, so the earlier topic with this name was deleted, and that command is lost.
+        // Topic names are unique and topic ids only grow, so the earlier topic with this name was deleted, and its deletion command is lost.
         if (holder === topicId) return undefined;
         const earlier = Math.min(holder, topicId);
         this.#delete(earlier);
@@ -95,7 +95,7 @@ export class StateOutline {
     this.#deleted.add(topicId);
   }
 
-  /** Records show that a topic exists and has at least this partition. If no command says so, returns the missing command. */
+  /** Notes that a topic and partition must exist, because the log has records of them. If no command created them, returns the missing command. */
   topicOf(place: {
     readonly topicId: number;
     readonly partition: number;
@@ -121,7 +121,7 @@ export class StateOutline {
     return { kind: "namespaceCreated", namespaceId, name: `recovered-${namespaceId}` };
   }
 
-  /** Every partition of every existing topic. */
+  /** Yields every partition of every topic that exists in the log under repair. */
   *partitions(): Generator<{
     readonly topicId: number;
     readonly topic: OutlinedTopic;
@@ -133,7 +133,7 @@ export class StateOutline {
         yield { topicId, topic, partition, key: partitionKey(topicId, partition) };
   }
 
-  /** The existing topic that a partition belongs to. */
+  /** Returns the topic to which a partition key belongs; undefined if that topic does not exist. */
   topicAt(key: number): OutlinedTopic | undefined {
     return this.topics.get(Math.floor(key / PARTITIONS_PER_TOPIC_MAX));
   }

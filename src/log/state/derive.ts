@@ -1,5 +1,4 @@
-// Writes the index and the state delta of a sealed segment. The manifest does not list them yet, so this can be interrupted at
-// any point.
+// Writes the index and the state delta of a sealed segment. The manifest does not list these files yet, so the job can be interrupted at any point.
 
 import type { Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
@@ -10,7 +9,7 @@ import { verifySegment } from "../format/segment-scan.ts";
 import type { DeriveJob } from "../jobs.ts";
 import { DeltaBuilder } from "./delta.ts";
 
-/** Runs a `derive_segment` job. Throws `FileError` if the segment is damaged. */
+/** Runs a `derive_segment` job: writes a sealed segment's index and state delta. Throws `FileError` if the segment is damaged. */
 export function deriveSegment(files: Files, job: DeriveJob): void {
   const index = new GrowingIndex();
   const delta = new DeltaBuilder();

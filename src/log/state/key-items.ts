@@ -1,19 +1,19 @@
-// The last change of each key in one segment. There may be half a million keys, so their commands are in one buffer, with a
-// string and a number per key.
+// Collects the last change of each key-value key in one segment, for its state delta. There may be half a million keys, so
+// their commands are in one buffer, with only a string and a number per key.
 
 import { ByteWriter, decodeLatin1, viewOf } from "../../lib/bytes.ts";
 import { CommandCursor } from "../../model/command-codec.ts";
 import { kvKeyOf } from "../../model/kv-codec.ts";
 import type { StateFileWriter } from "./state-file.ts";
 
-/** Collects changes of keys, and writes the last change of each in the order of a state delta. */
+/** Collects a segment's key-value changes, and writes the last change of each key in the sort order of a state delta. */
 export class KeyItems {
   readonly #items = new ByteWriter(1 << 12);
-  /** Position of the last change of each key, by namespace id and key. Each character of the key stands for one byte. */
+  /** Buffer position of the last change of each key, by namespace id and key. Each character of the key string stands for one byte. */
   readonly #places = new Map<number, Map<string, number>>();
   readonly #known = new CommandCursor();
 
-  /** Adds a change. Changes must come in log order. */
+  /** Adds a key-value change to the segment's state delta. Changes must come in log order. */
   add(item: CommandCursor): void {
     const places = this.#places.get(item.topicId) ?? new Map<string, number>();
     this.#places.set(item.topicId, places);
@@ -42,11 +42,11 @@ export class KeyItems {
     return known;
   }
 
-  /** Writes the changes sorted by namespace and key, byte by byte, like `compareItems`. */
+  /** Writes the collected key-value changes to a state file, sorted bytewise by namespace and key, like `compareItems`. */
   write(writer: StateFileWriter): void {
     const namespaces = [...this.#places].sort(([left], [right]) => left - right);
     for (const [, places] of namespaces) {
-      // JavaScript compares strings by code units, which are single bytes here.
+      // JavaScript compares strings by code units. Each code unit is one byte of the key here, so the keys sort in byte order.
       for (const key of [...places.keys()].sort()) {
         const item = this.#standAt(places.get(key) as number);
         writer.item(item.bytes, item.start, item.bodyEnd);

@@ -1,4 +1,4 @@
-// Merges a base snapshot and the deltas after it into a new base.
+// Merges a state snapshot (base) and the state deltas after it into a new snapshot.
 
 import { ByteWriter } from "../../lib/bytes.ts";
 import {
@@ -43,7 +43,7 @@ export function mergeBase(
   return { bytes, lastIndex: newest.index };
 }
 
-/** Merges the sorted sections: keeps the newest item of each object, sums partition sizes, and omits deleted topics. */
+/** Merges the sorted sections of state files: keeps the newest item of each object, sums partition sizes, and omits deleted topics. */
 function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter): void {
   const liveTopics = new Set<number>();
   /** By namespace id, the `cas` up to which tombstones have expired (the floor). Floor items sort before the keys. */
@@ -54,7 +54,7 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
   while (open.length > 0) {
     let least = open[0] as StateFileReader;
     for (const source of open) if (compareItems(source.item, least.item) < 0) least = source;
-    // The input files are ordered from oldest to newest, so the versions of one object are in that order too.
+    // The state files to merge are ordered from oldest to newest, so the versions of one object are in that order too.
     const equal = open.filter((source) => compareItems(source.item, least.item) === 0);
     const newest = equal
       .map((source) => source.item)
@@ -121,9 +121,9 @@ const KEEP_ALL = {
 } as const;
 
 /**
- * Merges the idempotency keys of all sources in log order, without those that were dropped since, under the settings of each
- * moment, as when commands are applied. Keys are dropped oldest first, so the remaining ones are the end of the list. They
- * are written after settings that drop nothing, and before the settings that are valid now.
+ * Merges the idempotency keys of all state files in log order. Omits the keys that were evicted since, under the settings
+ * of each moment, as when commands are applied. Keys are evicted oldest first, so the remaining ones are the end of the
+ * list. They are written after settings that evict nothing, and before the settings that are valid now.
  */
 function mergeWindow(sources: readonly StateFileReader[], writer: StateFileWriter): void {
   const scratch = new ByteWriter();
@@ -146,7 +146,7 @@ function mergeWindow(sources: readonly StateFileReader[], writer: StateFileWrite
   put(settings);
 }
 
-/** Replays the idempotency keys of all sources. Returns how many were evicted, and the settings in effect at the end. */
+/** Replays the idempotency keys of all state files to merge. Returns how many were evicted, and the settings in effect at the end. */
 function walkWindow(sources: readonly StateFileReader[]): {
   readonly left: number;
   readonly settings: Extract<ControlCommand, { kind: "settings" }> | undefined;

@@ -1,5 +1,6 @@
-// The last change of each message of a work queue in one segment. There may be a million messages, so their commands are in one
-// buffer. A message that the queue first saw in this segment, and that was settled in it, leaves no trace: no older file has it.
+// Collects the last change of each work queue message in one segment, for its state delta. There may be a million
+// messages, so their commands are in one buffer. A message that the queue first saw and also settled in this segment is
+// left out: no older file has it.
 
 import { ByteWriter, viewOf } from "../../lib/bytes.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
@@ -12,18 +13,18 @@ const PARTITIONS = 1 << 16;
 const isFirst = (item: CommandCursor): boolean =>
   item.kind === COMMAND.messageHeld && isNewMessage(item);
 
-/** Collects changes of messages, and writes the last change of each in the order of a state delta. */
+/** Collects a segment's changes to work queue messages, and writes the last change of each in the sort order of a state delta. */
 export class MessageItems {
   readonly #items = new ByteWriter(1 << 12);
   /**
-   * Position of the last change of each message, by queue and partition, then by offset. Negative (-1 - position) when the queue
-   * first saw the message in this segment.
+   * Buffer position of the last change of each work queue message, by queue and partition, then by offset. Negative (-1 -
+   * position) when the queue first saw the message in this segment.
    */
   readonly #places = new Map<number, Map<number, number>>();
-  /** Reusable buffer positions, freed by messages that were first seen and settled within this segment. */
+  /** Reusable buffer positions, freed by work queue messages that were first seen and settled within this segment. */
   readonly #free: number[] = [];
 
-  /** Adds a change. Changes must come in log order. */
+  /** Adds a change of a work queue message to the segment's state delta. Changes must come in log order. */
   add(item: CommandCursor): void {
     const key = item.topicId * PARTITIONS + item.partition;
     const places = this.#places.get(key) ?? new Map<number, number>();
@@ -41,12 +42,12 @@ export class MessageItems {
     places.set(offset, isNew ? -1 - at : at);
   }
 
-  /** Allocates buffer space that fits any command about a message. Returns its position. */
+  /** Allocates buffer space that fits any command about a work queue message. Returns its position. */
   #take(): number {
     return this.#free.pop() ?? this.#items.reserve(MESSAGE_HELD_BYTES);
   }
 
-  /** Writes the changes sorted by queue, partition and offset, like `compareItems`. */
+  /** Writes the collected message changes to a state file, sorted by queue, partition and offset, like `compareItems`. */
   write(writer: StateFileWriter): void {
     const { bytes, length } = this.#items;
     const item = new CommandCursor();

@@ -1,5 +1,5 @@
 // Deltas and bases: saved state, as sorted items without records. A delta contains the changes of one segment, a base the
-// whole state up to an index. A merge keeps the last change of each thing and adds up progress.
+// whole state up to an index. A merge keeps the last change of each object and sums partition sizes.
 //
 // header 96 | keyed items, sorted by key | window items, in log order: idempotency keys, and the settings between them
 //
@@ -25,17 +25,17 @@ import { damaged, type Files, type ReadableFiles } from "../disk.ts";
 import { FORMAT_VERSION } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";
 
-const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
-const MAGIC_HIGH = 0x54_41_54_53; // "STAT"
-/** Bytes of the header, before the first block. */
+const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a state file's magic number "AYDESTAT".
+const MAGIC_HIGH = 0x54_41_54_53; // "STAT": the second half of a state file's magic number "AYDESTAT".
+/** Size in bytes of the header of a state file (snapshot or delta), before its first block. */
 export const STATE_HEADER_BYTES = 96;
 const BLOCK_BYTES = 1 << 16;
-/** Bytes before the items of a block: their length and checksum. */
+/** Size of the header of each block in a state file: the length and checksum of the block's items. */
 export const STATE_BLOCK_HEADER_BYTES = 8;
-/** The file is synced after this many bytes, so that a sync of the log in between does not have to wait for more. */
+/** A state file is synced after every this many bytes, so that a concurrent fsync of the log does not have to wait for more. */
 const SYNC_BYTES = 1 << 20;
 
-/** The header of a delta or base snapshot. */
+/** The header of a state file: a delta or a base snapshot. */
 export interface StateFileHeader {
   readonly sequence: number;
   readonly clusterId: string;
@@ -75,14 +75,14 @@ export class StateFileWriter {
   #keyedEnd = 0;
   #unsynced = 0;
 
-  /** Creates the file. The caller must have removed what an interrupted job has left. */
+  /** Creates the state file. The caller must have removed any file of this name that an interrupted job has left. */
   constructor(files: Files, name: string) {
     this.#files = files;
     this.#name = name;
     files.create(name);
   }
 
-  /** Appends one item, which is a whole command, to the current section. */
+  /** Appends one item, which is an encoded command, to the current section of the state file. */
   item(bytes: Uint8Array, start: number, end: number): void {
     if (this.#block.length + end - start > BLOCK_BYTES) this.#flush();
     this.#block.raw(bytes.subarray(start, end));
@@ -124,7 +124,7 @@ export class StateFileWriter {
 /** Reads a delta or base snapshot item by item, with one block in memory at a time. */
 export class StateFileReader {
   readonly header: StateFileHeader;
-  /** The current item, after `next`. */
+  /** The state file's current item, which `next` has read. */
   readonly item = new CommandCursor();
   readonly name: string;
   readonly #files: ReadableFiles;
@@ -133,7 +133,7 @@ export class StateFileReader {
   #position = STATE_HEADER_BYTES;
   #limit: number;
 
-  /** Opens the file and verifies its header. @param errorOf Makes the error to throw from a message. */
+  /** Opens a state file (snapshot or delta) and verifies its header. @param errorOf Makes the error to throw from a message. */
   constructor(files: ReadableFiles, name: string, errorOf: (message: string) => Error = damaged) {
     this.#files = files;
     this.name = name;
@@ -167,7 +167,7 @@ export class StateFileReader {
 
   readonly #errorOf: (message: string) => Error;
 
-  /** Moves to the next item of the current section; false at its end. */
+  /** Moves to the next item in the current section of the state file. Returns false at the end of the section. */
   next(): boolean {
     while (!this.item.next()) {
       if (this.item.isBroken)
@@ -215,9 +215,9 @@ export function verifyBase(files: ReadableFiles, name: string): void {
 }
 
 /**
- * The kind by which an item is sorted. Items that describe the same thing share it, such as a topic's creation and deletion.
- * The feature level comes first in every file, so that an old version of the program reads it before anything that it does
- * not know.
+ * The command kind under which an item is sorted in a state file. Items about the same object share it, such as a topic's
+ * creation and deletion. The feature level comes first in every file, so that an old version of the program reads it
+ * before anything that it does not know.
  */
 function keyKind(kind: number): number {
   if (kind === COMMAND.featureLevel) return 0;
@@ -243,10 +243,10 @@ function keyFixedBytes(kind: number): number {
   }
 }
 
-/** Orders items by kind, then by topic, partition, group; namespace, key; or queue, partition, offset. 0: same object. */
+/** Compares state file items by kind, then by topic, partition, group; namespace, key; or queue, partition, offset. 0: same object. */
 export function compareItems(left: CommandCursor, right: CommandCursor): number {
   const kind = keyKind(left.kind) - keyKind(right.kind);
-  // There is only one membership and one feature level.
+  // The state has only one cluster membership and one feature level, so two items of such a kind describe the same object.
   if (kind !== 0 || left.kind === COMMAND.configured || left.kind === COMMAND.featureLevel)
     return kind;
   const topic = left.topicId - right.topicId;
@@ -262,14 +262,14 @@ export function compareItems(left: CommandCursor, right: CommandCursor): number 
 }
 
 /**
- * Whether an item replaces an earlier one that describes the same thing. A lower start offset does not, nor does a lower offset
- * of a group, unless the group was deleted in between.
+ * Whether a state file item replaces an earlier item about the same object. A lower start offset does not. Nor does a
+ * lower committed offset of a consumer group, unless the group was deleted in between.
  */
 export function replaces(later: CommandCursor, earlier: CommandCursor): boolean {
   // `committedOffset` also reads a start offset: both kinds of command store their offset at the same position.
   if (later.kind === COMMAND.floorRaised) return later.committedOffset > earlier.committedOffset;
   if (later.kind !== COMMAND.groupCommitted || earlier.kind === COMMAND.groupDeleted) return true;
-  // A commit of the same offset also replaces the earlier commit: it shows that the group was still in use.
+  // A commit of the same offset also replaces the earlier commit: it shows that the consumer group was still in use.
   return later.committedOffset >= earlier.committedOffset;
 }
 

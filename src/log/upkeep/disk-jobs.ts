@@ -12,7 +12,7 @@ export type LogEvent =
 
 type Done = (error: FileError | undefined, result: JobResult | undefined) => LogEvent | undefined;
 
-/** The jobs of one log that are in progress. */
+/** Tracks the background file jobs of one log that are in progress. */
 export class DiskJobs {
   readonly #disk: Disk;
   readonly #jobs = new Map<number, Done>();
@@ -23,12 +23,12 @@ export class DiskJobs {
     this.#disk = disk;
   }
 
-  /** Whether no job is in progress. */
+  /** Whether no background file job is in progress. */
   get isQuiet(): boolean {
     return this.#jobs.size === 0;
   }
 
-  /** Starts a job. Jobs run one at a time, in the order of these calls. */
+  /** Starts a background file job. Jobs run one at a time, in the order of these calls. */
   run(job: DiskJob, done: Done): void {
     const token = this.#nextToken++;
     this.#jobs.set(token, done);
@@ -40,7 +40,7 @@ export class DiskJobs {
     this.run({ kind: "remove_files", names }, () => undefined);
   }
 
-  /** Handles the completion of a job. Throws `FatalError`. */
+  /** Handles the completion of a background file job. Throws `FatalError`. */
   completed(completion: DiskCompletion): LogEvent | undefined {
     const done = this.#jobs.get(completion.token);
     assert(done !== undefined, `Job ${completion.token} is unknown`);

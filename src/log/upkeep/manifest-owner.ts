@@ -11,7 +11,7 @@ import type { DiskSpace } from "./space.ts";
 export class ManifestOwner {
   #current: Manifest;
   #nextSequence: number;
-  /** `nextSequence` of the manifest on the disk. */
+  /** The next unused file sequence number (`nextSequence`), according to the manifest on the disk. */
   savedSequence: number;
   /** Callbacks of manifests that could not be written because the disk was full. The manifest on disk is still correct. */
   readonly #unwritten: (() => void)[] = [];
@@ -19,7 +19,7 @@ export class ManifestOwner {
   readonly #space: DiskSpace;
   readonly #findOpen: (manifest: Manifest) => readonly number[];
 
-  /** @param findOpen Returns the files to list as `open` in a manifest. */
+  /** @param findOpen Returns the unsealed segment files that the manifest must list as `open`. */
   constructor(
     recovered: { readonly manifest: Manifest; readonly nextSequence: number },
     jobs: DiskJobs,
@@ -39,12 +39,12 @@ export class ManifestOwner {
     return this.#current;
   }
 
-  /** The sequence number that the next new file will have. */
+  /** The sequence number that the log's next new file will get. */
   get nextSequence(): number {
     return this.#nextSequence;
   }
 
-  /** Returns a sequence number that no file has had. */
+  /** Allocates a sequence number for a new log file. No file has had this number before. */
   allocate(): number {
     return this.#nextSequence++;
   }
@@ -82,11 +82,9 @@ export class ManifestOwner {
     });
   }
 
-  /**
-   * Notes damage of the log, and stops the node. The next start is refused with a message that names `ayder inspect`.
-   */
+  /** Records in the manifest that the log is corrupt, and stops the node. The next start is refused with a message that names `ayder inspect`. */
   condemn(message: string): undefined {
-    // Other writes of the manifest may complete before the node stops: they must contain the note, too.
+    // Other writes of the manifest may complete before the node stops: they must record the corruption, too.
     this.note({ damage: message });
     const bytes = encodeChecked(this.#current);
     this.#jobs.run({ kind: "replace_file", name: MANIFEST_FILE, bytes }, () => {

@@ -1,4 +1,4 @@
-// Saves this node's term and vote, in two slots of a file that are used in turn.
+// Saves this node's Raft term and vote in the `state` file, whose two slots are written alternately.
 
 import { writeFailed } from "../format/damage.ts";
 import {
@@ -11,11 +11,11 @@ import type { DiskJobs, LogEvent } from "./disk-jobs.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
 import type { DiskSpace } from "./space.ts";
 
-/** The term and vote of one node on its disk. */
+/** Persists the Raft term and vote of one node. */
 export class SavedState {
   #counter: number;
   #newest: HardState;
-  /** The newest term and vote, if the disk had no room to save them. */
+  /** The newest Raft term and vote, if they could not be saved because the disk was full. */
   #unsaved: HardState | undefined;
   readonly #jobs: DiskJobs;
   readonly #space: DiskSpace;
@@ -35,14 +35,14 @@ export class SavedState {
     this.#manifest = manifest;
   }
 
-  /** Saves a term and vote. The event `state_saved` tells when they are durable. Until then, no message may depend on them. */
+  /** Saves a Raft term and vote. The event `state_saved` tells when they are durable. Until then, no message may depend on them. */
   save(state: HardState): void {
     this.#write(state, (isSaved) => (isSaved ? { kind: "state_saved", state } : undefined));
   }
 
   /**
-   * Saves the newest term and vote again, with the number of the manifest that is on the disk now. Then calls `then`, also when
-   * the disk has no room for it.
+   * Saves the newest Raft term and vote again, together with the `nextSequence` of the manifest that is on the disk now.
+   * Then calls `then`, even if the disk is full.
    */
   nameManifest(then: () => void): void {
     this.#write(this.#newest, () => {
@@ -61,7 +61,7 @@ export class SavedState {
     const position = stateSlotPosition(counter);
     this.#jobs.run({ kind: "write_slot", name: STATE_FILE, position, bytes }, (error) => {
       if (error?.kind === "no_space") {
-        // On a copy-on-write file system even an overwrite needs free space. Only the newest state has to be retried.
+        // On a copy-on-write file system even an overwrite needs free space. Only the newest Raft state is retried.
         this.#space.makeRoom();
         if (counter === this.#counter) this.#unsaved = state;
         return then(false);
@@ -71,7 +71,7 @@ export class SavedState {
     });
   }
 
-  /** Saves the newest term and vote again, if the disk had no room for them. */
+  /** Retries saving the newest Raft term and vote, if that failed because the disk was full. */
   retry(): void {
     const state = this.#unsaved;
     if (state === undefined) return;

@@ -1,5 +1,4 @@
-// Verifies files that are complete, one after the other in the background, so that damage is found while other nodes still
-// have a copy.
+// Scrubbing: verifies the log's immutable files one after the other in the background, so that damage is found while other nodes still have a copy.
 
 import type { FileError } from "../disk.ts";
 import { fileName } from "../format/files.ts";
@@ -8,9 +7,9 @@ import type { SegmentSet } from "../segment-set.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
 
-/** Verifies the complete files of one log. */
+/** Verifies the checksums of one log's immutable files in the background. */
 export class Scrubber {
-  /** Number of files verified since the start. */
+  /** Number of files that the background scrub has verified since startup. */
   count = 0;
   #isBusy = false;
   readonly #segments: SegmentSet;
@@ -56,14 +55,14 @@ export class Scrubber {
     this.#jobs.run(segment.kind === "log" ? log : archive, (error) => {
       this.#isBusy = false;
       this.count += 1;
-      // The segment may have been replaced during the job.
+      // The segment may have been replaced while the scrub job verified it.
       if (error === undefined || !this.#segments.all().includes(segment)) return undefined;
       return this.#failed(error, segment);
     });
   }
 
   /**
-   * Verifies the base snapshot, unless another file is being verified. A damaged base stops the node: no other file contains the
+   * Verifies the base snapshot, unless another file is being verified. A damaged snapshot stops the node: no other file contains the
    * state at its index, and it cannot be used to re-sync another node.
    */
   base(): void {
@@ -74,7 +73,7 @@ export class Scrubber {
     this.#isBusy = true;
     this.#jobs.run({ kind: "verify_base", name: fileName(base.sequence, "base") }, (error) => {
       this.#isBusy = false;
-      // The base snapshot may have been replaced during the job.
+      // The base snapshot may have been replaced while the scrub job verified it.
       if (error === undefined || this.#manifest.current.base !== base) return undefined;
       return this.#failed(error);
     });

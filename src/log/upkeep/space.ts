@@ -1,4 +1,4 @@
-// What is known about the free space of the log's file system.
+// Tracks the free space of the log's file system.
 
 import { FatalError } from "../../lib/fatal.ts";
 import type { Files } from "../disk.ts";
@@ -7,12 +7,9 @@ import type { DiskJobs } from "./disk-jobs.ts";
 
 /** The free space of one log's file system. */
 export class DiskSpace {
-  /** Free bytes, when last checked. 0 after an operation for which there was no room. */
+  /** Free bytes on the log's file system, as of the last check. 0 after an operation failed because the disk was full. */
   freeBytes = Number.POSITIVE_INFINITY;
-  /**
-   * Whether the file system refused a write to a file that already has its full size. Nothing can be written until there is
-   * room again.
-   */
+  /** Whether the file system is so full that it refused a write to a preallocated file. Nothing can be written until space is freed. */
   isOut = false;
   #isAsking = false;
   readonly #jobs: DiskJobs;
@@ -24,8 +21,8 @@ export class DiskSpace {
   }
 
   /**
-   * Handles a write to existing space for which the disk had no room. Deletes the file that reserves space. Returns whether
-   * there is room now, so that the write can be repeated.
+   * Handles a write to preallocated space that failed because the disk was full: deletes the file that reserves space.
+   * Returns whether space is free now, so that the write can be retried.
    */
   makeRoom(): boolean {
     this.freeBytes = 0;
@@ -33,7 +30,7 @@ export class DiskSpace {
     return this.#files.giveRoom();
   }
 
-  /** Asks the disk how much space is free, and calls `then` when it has answered. */
+  /** Checks the free disk space in the background, and calls `then` when the result is known. */
   ask(then: () => void): void {
     if (this.#isAsking) return;
     this.#isAsking = true;

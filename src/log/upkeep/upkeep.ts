@@ -1,4 +1,4 @@
-// Background work of the log: it prepares the next segment, writes the index and delta of sealed segments, and merges deltas into
+// Background work of the log: it preallocates the next segment, writes the index and delta of sealed segments, and merges deltas into
 // the base snapshot. Jobs run one at a time on another thread. Each can be interrupted and run again.
 
 import { assert } from "../../lib/assert.ts";
@@ -32,24 +32,24 @@ import { DiskSpace } from "./space.ts";
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
   readonly segmentBytes: number;
-  /** Size of a segment that a start has to wait for, such as the first one; `segmentBytes` if absent. */
+  /** Size of a segment that the node must create at startup, such as its first one; `segmentBytes` if absent. */
   readonly startSegmentBytes?: number;
-  /** With less free space than this, the node refuses new records. */
+  /** With fewer free bytes on the disk than this, the node refuses new records. */
   readonly reserveBytes: number;
   readonly slabBytes: number;
   readonly tailBytes: number;
 }
 
-/** The background work of one log. */
+/** Schedules the background work of one log: preallocation, indexes, state snapshots, compaction and scrubbing. */
 export class Upkeep {
-  /** Called with a segment that a job found damaged. Returns whether it is being repaired. */
+  /** Called with a segment that a background job found damaged. Returns whether the segment is being repaired. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
-  /** Called after files were reclaimed: old entries are gone, or records have moved. */
+  /** Called after compaction has removed files: old log entries are gone, or records have moved. */
   onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
   readonly reclaimer: Reclaimer;
   /** Number of times since startup that state deltas were merged into a new base snapshot. */
   merges = 0;
-  /** Jobs that are in progress. */
+  /** The log's background file jobs that are in progress. */
   readonly jobs: DiskJobs;
   readonly space: DiskSpace;
   readonly manifest: ManifestOwner;
@@ -62,9 +62,9 @@ export class Upkeep {
   readonly #clusterId: string;
   readonly #randomSalt: () => number;
   #spare: SegmentHeader | undefined;
-  /** Whether the manifest on disk lists the spare segment. Nothing may be written to it before. */
+  /** Whether the manifest on disk lists the preallocated next segment. Nothing may be written to that segment before. */
   #isSpareNamed = true;
-  /** The segment that is being filled with zeros. */
+  /** The segment that is being preallocated (filled with zeros). */
   #preparing: SegmentHeader | undefined;
   readonly #underived: LiveSegment[];
   #isDeriving = false;
@@ -107,44 +107,41 @@ export class Upkeep {
       reclaimed: (olds) => this.#reclaimed(olds),
       onDamage: (segment, message) => this.onDamage(segment, message),
     });
-    // The spare segment is prepared at the first `maintain`, so that a vote in an election does not have to wait for it.
+    // The next segment is not preallocated until the first `maintain`, so that saving a vote in an election does not wait for it.
   }
 
-  /** Whether the disk has too little room for more records. */
+  /** Whether the disk has too little free space to accept more records. */
   get isFull(): boolean {
     return this.space.freeBytes < this.reserveBytes;
   }
 
-  /**
-   * With less free space than this, the node refuses new records. Reclaiming space may need a second base snapshot beside the
-   * present one.
-   */
+  /** With less free disk space than this, the node refuses new records. Compaction may need room for a second base snapshot beside the present one. */
   get reserveBytes(): number {
     return this.#limits.reserveBytes + (this.manifest.current.base?.bytes ?? 0);
   }
 
-  /** The last index that the base snapshot includes. */
+  /** The last log index that the state snapshot (base) includes. */
   get baseIndex(): number {
     return this.manifest.current.base?.lastIndex ?? 0;
   }
 
-  /** Number of sealed segments without an index. */
+  /** Number of sealed segments whose index file has not been written yet. */
   get underivedCount(): number {
     return this.#underived.length;
   }
 
   /**
-   * Takes the spare segment for new writes, because `sealed` is full. Undefined: there is no spare yet, or too many sealed
-   * segments wait for their index.
-   * @param readyIndex Entries up to this index are committed and synced.
+   * Takes the preallocated segment for new writes, because `sealed` is full. Returns undefined if no segment is
+   * preallocated yet, or too many sealed segments wait for their index.
+   * @param readyIndex Log entries up to this index are committed and synced.
    */
   takeSpare(sealed: LiveSegment | undefined, readyIndex: number): SegmentHeader | undefined {
     if (this.#spare === undefined || !this.#isSpareNamed) {
       this.#prepareSpare();
       return undefined;
     }
-    // A segment that is not committed yet gets no index. It must not block this write either: a new leader commits the
-    // entries it found only by writing another one after them.
+    // A segment with uncommitted entries gets no index file yet, and must not stall writes either: a new leader commits
+    // the entries of earlier terms only by writing another entry after them.
     const ready = this.#underived.filter(({ chain }) => chain.index <= readyIndex);
     if (ready.length >= this.#tuning.underivedMax) return undefined;
     const spare = this.#spare;
@@ -156,9 +153,9 @@ export class Upkeep {
   }
 
   /**
-   * The files from which another node can be re-synced: archives, and the segments that have an index, without a gap after the
-   * compaction point. Undefined if there are none. Reclaiming may remove these files later, so the caller must open them in the
-   * same turn of the event loop.
+   * The snapshot files from which another node can re-sync: archives, and the segments that have an index, without a gap
+   * after the last compacted entry. Undefined if there are none. Compaction may remove these files later, so the caller
+   * must open them in the same turn of the event loop.
    */
   offer(): OfferedFiles | undefined {
     const { compacted } = this.#segments;
@@ -196,7 +193,7 @@ export class Upkeep {
     });
   }
 
-  /** Takes the next step of reclaiming space. */
+  /** Takes the next step of compaction, which reclaims disk space. */
   reclaim(nowMs: number, floors: Floors): void {
     const { freeBytes } = this.space;
     const isShort = freeBytes < 2 * this.#limits.reserveBytes;
@@ -248,12 +245,9 @@ export class Upkeep {
     });
   }
 
-  /**
-   * Updates the manifest after entries were dropped from the end of the log. All segments are sealed now, and the files of
-   * the `dropped` ones are removed.
-   */
+  /** Updates the manifest after the log was truncated. All remaining segments are sealed now, and the files of the `dropped` segments are removed. */
   cut(dropped: readonly LiveSegment[], then: () => void): void {
-    // `incoming` files are about to be removed, so they must not be listed as segments again.
+    // The manifest's `incoming` files are about to be deleted, so they must not be listed as segments again.
     const { incoming } = this.manifest.current;
     const kept = this.#segments
       .all()
@@ -272,8 +266,8 @@ export class Upkeep {
   }
 
   /**
-   * Starts background work that is due. @param appliedIndex Indexes and state deltas are written only for segments that are
-   * applied and synced.
+   * Starts the log's background work that is due.
+   * @param appliedIndex Indexes and state deltas are written only for segments that are applied and synced.
    */
   maintain(appliedIndex: number, syncedIndex: number): void {
     // Background jobs need free disk space for at least one segment. `askRoom` detects when there is enough again.
@@ -284,7 +278,7 @@ export class Upkeep {
     this.#merge();
   }
 
-  /** Asks the disk how much space is free. */
+  /** Starts a background check of the free disk space. */
   askRoom(): void {
     this.space.ask(() => {
       if (!this.isFull) this.space.isOut = false;
@@ -294,7 +288,7 @@ export class Upkeep {
 
   #prepareSpare(): void {
     if (this.#spare !== undefined || this.#preparing !== undefined) return;
-    // Without this check, preallocation on a full disk would be retried in every turn while a write waits for a segment.
+    // Without this check, preallocation on a full disk would be retried in every event-loop turn while a write waits for a segment.
     if (this.space.freeBytes < this.#limits.segmentBytes) return;
     const header = newSegmentHeader(
       this.manifest.allocate(),
@@ -305,7 +299,7 @@ export class Upkeep {
     this.#preparePart(header, 0);
   }
 
-  /** Fills the spare segment with zeros from `position` on, in steps, so that saving a vote waits for one step at most. */
+  /** Fills the next segment with zeros from `position` on, in steps, so that saving a Raft vote waits for one step at most. */
   #preparePart(header: SegmentHeader, position: number): void {
     const name = fileName(header.sequence, "log");
     const job: DiskJob = {
@@ -332,7 +326,7 @@ export class Upkeep {
         return undefined;
       }
       if (error.kind !== "no_space") throw writeFailed("Cannot prepare a segment", error);
-      // The disk is full: remove the incomplete file and try again later.
+      // The disk is full: remove the partly preallocated segment and try again later.
       this.space.freeBytes = 0;
       this.jobs.run({ kind: "remove_files", names: [name] }, () => {
         this.#preparing = undefined;
@@ -383,7 +377,7 @@ export class Upkeep {
     });
   }
 
-  /** Sequence numbers of files with log entries that a manifest does not list as segments. */
+  /** Sequence numbers of the segment files that a manifest does not list as sealed. */
   #openFiles({ segments, incoming }: Manifest): readonly number[] {
     const known = new Set([...segments.map(({ sequence }) => sequence), ...incoming]);
     const live = this.#segments
@@ -393,7 +387,7 @@ export class Upkeep {
     return this.#spare === undefined ? live : [...live, this.#spare.sequence];
   }
 
-  /** The lowest sequence number of files with entries that are not among these segments. */
+  /** The lowest sequence number of the segment files that are not among the given sealed segments. */
   #openFrom(segments: readonly SealedSegment[]): number {
     const known = new Set(segments.map((sealed) => sealed.sequence));
     const open = this.#segments
@@ -446,7 +440,7 @@ export class Upkeep {
         this.#isMerging = false;
         this.reclaimer.wantsBase = false;
         this.merges += 1;
-        // The order matters: the new file is synced, then the manifest is written, then the old files are removed.
+        // The order matters: the new snapshot is synced, then the manifest is written, then the merged state files are removed.
         const names = deltaSequences.map((delta) => fileName(delta, "delta"));
         if (replaced !== null) names.push(fileName(replaced.sequence, "base"));
         this.jobs.removeFiles(names);
@@ -468,13 +462,13 @@ export class Upkeep {
   }
 
   /**
-   * Handles a failed job. Only data that was read and is wrong counts as damage to the log. An error of the disk stops the
-   * node, but the node can start again.
+   * Handles a failed background job. Only data that was read and is wrong counts as damage to the log. An I/O error stops
+   * the node, but the node can start again.
    */
   #jobFailed(error: FileError, segment?: LiveSegment): undefined {
     if (error.kind === "damaged" && segment !== undefined) {
-      // A segment with an index can stay in use: only its damaged records cannot be served. Without an index it would be
-      // needed to rebuild the state at the next start.
+      // A damaged segment that has an index can stay in use: only its damaged records cannot be served. A segment without
+      // an index would be needed to rebuild the state at the next start.
       if (this.onDamage(segment, error.message) || segment.isDerived) return undefined;
     }
     if (error.kind === "damaged") return this.manifest.condemn(error.message);

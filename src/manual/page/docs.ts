@@ -1,4 +1,4 @@
-// Adds a button to each block of code that copies it.
+// Adds a copy button to each code block of a documentation page.
 
 const SHOWN_MS = 1500;
 
@@ -10,7 +10,7 @@ for (const block of document.querySelectorAll("pre")) {
   button.textContent = "Copy";
   button.addEventListener("click", () => {
     getSelection()?.selectAllChildren(code);
-    // The newer `navigator.clipboard` works only over HTTPS and on localhost.
+    // Copy with `execCommand`: the newer `navigator.clipboard` works only over HTTPS and on localhost.
     const isCopied = document.execCommand("copy");
     if (!isCopied) return;
     getSelection()?.removeAllRanges();

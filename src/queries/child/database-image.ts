@@ -17,7 +17,7 @@ const LOCAL_BYTES_MIN = Math.floor(((PAGE_BYTES - 12) * 32) / 255) - 23;
 const OVERFLOW_BYTES = PAGE_BYTES - 4;
 /** Number of SQLite pages that are allocated at first, on top of the caller's size estimate. */
 const PAGES_MIN = 16;
-/** Maximum number of children of one interior page. More would fit. */
+/** Maximum number of children of one interior page of an SQLite B-tree. More would fit. */
 const CHILDREN_MAX = 1000;
 
 /** SQLite's serial type codes, stored in each row's header. Blobs and texts add twice their length to the code. */
@@ -25,11 +25,11 @@ const TYPE = { null: 0, int16: 2, int32: 4, int48: 5, int64: 6, blob: 12, text: 
 const INT32_MAX = 0x7f_ff_ff_ff;
 const TWO_32 = 0x1_00_00_00_00;
 
-/** The statement that creates the table of a topic. */
+/** The SQL statement that creates the table for a topic's records. */
 export const tableSql = (name: string): string =>
   `create table "${name.replaceAll('"', '""')}" ("partition" integer, "offset" integer, time_ms integer, key, value, headers)`;
 
-/** A part of a byte array. */
+/** A range of a byte array. */
 interface Part {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -45,34 +45,34 @@ interface Child {
 /** Builds an SQLite database file in memory, one table of records at a time. */
 export class DatabaseImage {
   #bytes: Uint8Array;
-  /** Number of pages in use. The first page holds the schema table. */
+  /** Number of SQLite pages in use. The first page holds the schema table. */
   #pages = 1;
   readonly #tables: { readonly name: string; readonly root: number }[] = [];
   #leaves: Child[] = [];
   #rows = 0;
-  /** The leaf page being filled: its position, its number of rows, and the start of its cell content area. */
+  /** The SQLite leaf page being filled: its position, its number of rows, and the start of its cell content area. */
   #start = 0;
   #cells = 0;
   #free = 0;
 
-  /** @param bytes How large the database will probably be. The memory is only taken when it is used. */
+  /** @param bytes The expected size of the SQLite database. The memory is only taken when it is used. */
   constructor(bytes = 0) {
     this.#bytes = new Uint8Array(PAGE_BYTES * (PAGES_MIN + Math.ceil(bytes / PAGE_BYTES)));
   }
 
-  /** Bytes of all pages. */
+  /** Bytes of all pages of the SQLite database. */
   get size(): number {
     return this.#pages * PAGE_BYTES;
   }
 
-  /** Starts the next table. */
+  /** Starts the next table of the SQLite database. */
   beginTable(): void {
     this.#leaves = [];
     this.#rows = 0;
     this.#openLeaf();
   }
 
-  /** Adds the record at a cursor to the table. @param value What the column `value` gets. */
+  /** Adds the record at a cursor to the current SQLite table as a row. @param value The content of the column `value`. */
   addRow(
     partition: number,
     offset: number,
@@ -87,7 +87,7 @@ export class DatabaseImage {
     const keyType = keyStart < 0 ? TYPE.null : TYPE.blob + 2 * (keyEnd - keyStart);
     const valueType = TYPE.blob + 2 * valueBytes;
     const headersType = headers === undefined ? TYPE.null : TYPE.text + 2 * headers.length;
-    // The row header, which lists the column types, is shorter than 128 bytes, so its length takes one byte.
+    // SQLite's row header, which lists the column types, is shorter than 128 bytes here, so its length takes one byte.
     const typeBytes = 4 + varintSize(keyType) + varintSize(valueType) + varintSize(headersType);
     const rowBytes =
       typeBytes +
@@ -113,7 +113,7 @@ export class DatabaseImage {
     next = putInteger(target, next, 4, timeMs % TWO_32);
     if (keyStart >= 0) {
       if (putContent(target, next, cursor.bytes, keyStart, keyEnd))
-        // The types of a text and a blob of the same length differ in the lowest bit.
+        // Mark the key as text: SQLite's type codes for a text and a blob of the same length differ only in the lowest bit.
         target[keyTypeEnd - 1] = (target[keyTypeEnd - 1] as number) | 1;
       next += keyEnd - keyStart;
     }
@@ -123,13 +123,13 @@ export class DatabaseImage {
     if (isLarge) this.#addLarge(target);
   }
 
-  /** Ends the table and gives it a name. */
+  /** Completes the current table of the SQLite database, and gives it a name. */
   endTable(name: string): void {
     this.#closeLeaf();
     this.#tables.push({ name, root: this.#rootOf(this.#leaves) });
   }
 
-  /** Completes the database and returns the bytes of its file. */
+  /** Completes the SQLite database and returns the bytes of its file. */
   finish(): Uint8Array {
     this.#start = 0;
     this.#rows = 0;
@@ -142,7 +142,7 @@ export class DatabaseImage {
     view.setUint16(16, PAGE_BYTES);
     // SQLite header: file format versions, no reserved bytes per page, and the three fixed payload fractions.
     this.#bytes.set([1, 1, 0, 64, 32, 32], 18);
-    // The number of pages is valid if the two change counters, at 24 and 92, are equal.
+    // SQLite trusts the page count in its file header only if the two change counters, at bytes 24 and 92, are equal.
     view.setUint32(24, 1);
     view.setUint32(28, this.#pages);
     view.setUint32(40, 1);
@@ -169,7 +169,7 @@ export class DatabaseImage {
     }
   }
 
-  /** Returns the position of a new, zeroed page. */
+  /** Allocates a zeroed page in the SQLite database, and returns its position. */
   #newPage(): number {
     const at = this.size;
     this.#pages += 1;
@@ -200,7 +200,7 @@ export class DatabaseImage {
     putInteger(this.#bytes, at + 5, 2, this.#free - this.#start);
   }
 
-  /** Makes room for a row in this page or the next one. @returns where to write its first `localBytes` bytes. */
+  /** Makes room for a row in the current SQLite leaf page or in a new page. @returns where to write the row's first `localBytes` bytes. */
   #openCell(rowBytes: number, localBytes: number): number {
     const bytes = varintSize(rowBytes) + varintSize(this.#rows + 1) + localBytes;
     const used = this.#start + LEAF_HEADER_BYTES + 2 * (this.#cells + 1);
@@ -222,7 +222,7 @@ export class DatabaseImage {
     return putVarint(this.#bytes, putVarint(this.#bytes, this.#free, rowBytes), this.#rows);
   }
 
-  /** Adds a row that takes more than a page. */
+  /** Adds a row that is too large for one SQLite page, using overflow pages. */
   #addLarge(row: Uint8Array): void {
     const rest = LOCAL_BYTES_MIN + ((row.length - LOCAL_BYTES_MIN) % OVERFLOW_BYTES);
     const localBytes = rest <= LOCAL_BYTES_MAX ? rest : LOCAL_BYTES_MIN;
@@ -230,7 +230,7 @@ export class DatabaseImage {
     this.#bytes.set(row.subarray(0, localBytes), at);
     at += localBytes;
     for (let from = localBytes; from < row.length; from += OVERFLOW_BYTES) {
-      // Each overflow page begins with the number of the next one.
+      // Each SQLite overflow page begins with the number of the next overflow page.
       const page = this.#newPage();
       putInteger(this.#bytes, at, 4, page / PAGE_BYTES + 1);
       this.#bytes.set(row.subarray(from, from + OVERFLOW_BYTES), page + 4);
@@ -238,12 +238,12 @@ export class DatabaseImage {
     }
   }
 
-  /** Connects pages through interior pages. @returns the number of the root page. */
+  /** Builds the interior pages of an SQLite B-tree above the given pages. @returns the number of the root page. */
   #rootOf(children: readonly Child[]): number {
     const [only] = children;
     if (children.length === 1 && only !== undefined) return only.page;
     const parents: Child[] = [];
-    // Pages get about the same number of children, because none may have only one.
+    // Spread the children evenly over the B-tree's interior pages, because no interior page may have only one child.
     const count = Math.ceil(children.length / Math.ceil(children.length / CHILDREN_MAX));
     for (let i = 0; i < children.length; i += count)
       parents.push(this.#parentOf(children.slice(i, i + count)));
@@ -267,7 +267,7 @@ export class DatabaseImage {
   }
 }
 
-/** Writes a number of `size` bytes, at most 4, with its highest byte first. */
+/** Writes a big-endian integer of `size` bytes, at most 4. */
 function putInteger(target: Uint8Array, at: number, size: number, value: number): number {
   for (let i = size - 1, rest = value; i >= 0; i--, rest >>>= 8) target[at + i] = rest;
   return at + size;
@@ -284,7 +284,10 @@ function putVarint(target: Uint8Array, at: number, value: number): number {
   return end;
 }
 
-/** Copies a key or value. @returns whether it is a text: valid UTF-8 without zero bytes, at which SQLite would end it. */
+/**
+ * Copies a record's key or value into an SQLite row. @returns whether it can be stored as text: valid UTF-8 without zero
+ * bytes, at which SQLite would end the text.
+ */
 function putContent(
   target: Uint8Array,
   at: number,
@@ -296,7 +299,7 @@ function putContent(
   for (let from = start, to = at; from < end; from++, to++) {
     const byte = source[from] as number;
     target[to] = byte;
-    // Bit 7 marks bytes that are not ASCII, bit 8 zero bytes.
+    // In `seen`, bit 7 is set by any non-ASCII byte, and bit 8 by any zero byte.
     seen |= byte | ((byte - 1) & 256);
   }
   return seen < 128 || (seen < 256 && isUtf8(source.subarray(start, end)));

@@ -13,20 +13,20 @@ import {
 const STDIN = 0;
 const STDOUT = 1;
 
-/** Ends a request because the node does not need its result. */
+/** Thrown in a query process to abandon a request that the node has cancelled. */
 export class Dropped extends Error {}
 
-/** The query process's end of the connection: receives requests from the node, and calls the node for data. */
+/** The query process's end of its connection to the node: receives requests, and asks the node for data. */
 export class NodeChannel {
   readonly #reader = new MessageReader<Instruction>();
   readonly #writer = new MessageWriter<Question>();
 
-  /** The buffer for the body of the next message to the node. */
+  /** The buffer for the body of the query process's next message to the node. */
   get body(): MessageWriter<Question>["bytes"] {
     return this.#writer.bytes;
   }
 
-  /** Waits for a message. Ends the process when the node has closed the connection. */
+  /** Waits for a message from the node. Exits the query process when the node has closed the connection. */
   receive(): Message<Instruction> {
     for (;;) {
       const message = this.#reader.take();
@@ -38,7 +38,7 @@ export class NodeChannel {
     }
   }
 
-  /** Sends the final message of a failed request to the node, and discards the body written so far. */
+  /** Sends the final message of a failed query to the node, and discards the message body written so far. */
   fail(question: Question): void {
     this.#writer.discard();
     this.send(question);
@@ -49,7 +49,7 @@ export class NodeChannel {
     for (let at = 0; at < message.length; ) at += writeSync(STDOUT, message, at);
   }
 
-  /** Sends a message to the node and returns its answer. Throws `Dropped` when the node cancels the request. */
+  /** Sends a message from the query process to the node, and returns the answer. Throws `Dropped` when the node cancels the query. */
   ask(question: Question): { readonly answer: unknown; readonly body: Uint8Array } {
     this.send(question);
     const { head, body } = this.receive();

@@ -1,4 +1,4 @@
-// Decodes the records of one source. Records that cannot be decoded are counted, or refuse the request if it asks for that.
+// Decodes the records of one topic for a query. Records that cannot be decoded are counted, or fail the query if its request says so.
 
 import { refuse } from "../../model/errors.ts";
 import { type Decoder, type Fields, loadDecoders } from "../../streams/mod.ts";
@@ -8,10 +8,10 @@ import { accepted, Refused } from "./refused.ts";
 
 const REASON_CHARS_MAX = 200;
 
-/** Remembers the decoders of earlier requests, because parsing a schema can take long. */
+/** Caches the record decoders of earlier queries, because parsing a schema can take long. */
 let known: InstanceType<Awaited<ReturnType<typeof loadDecoders>>["Decoders"]> | undefined;
 
-/** What the reply says about records that could not be decoded. */
+/** What the reply to a query reports about records that could not be decoded. */
 export interface SkippedRecords {
   readonly skipped: number;
   readonly first_skipped?: {
@@ -21,12 +21,12 @@ export interface SkippedRecords {
   };
 }
 
-/** Decodes records, and counts those that cannot be decoded. */
+/** Decodes the records of a query, and counts those that cannot be decoded. */
 export class RecordDecoder {
   readonly #decoder: Decoder;
   readonly #topic: string;
   readonly #failsOnError: boolean;
-  /** The records that could not be decoded. */
+  /** Statistics of the records that the query could not decode. */
   failures: SkippedRecords = { skipped: 0 };
 
   private constructor(decoder: Decoder, topic: string, failsOnError: boolean) {
@@ -42,7 +42,7 @@ export class RecordDecoder {
     return new RecordDecoder(decoder, topic, decode.on_error === "fail");
   }
 
-  /** Passes the fields of each object in a record to `take`. */
+  /** Decodes a record, and passes the fields of each object in it to `take`. */
   decode(
     value: Uint8Array,
     partition: number,

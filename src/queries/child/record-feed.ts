@@ -1,5 +1,5 @@
-// Iterates over the records of a topic for a query: the records of one partition, or of several partitions merged by time. It asks
-// the node for them, and copies what it gets.
+// Iterates over the records of a topic for a query: the records of one partition, or of several partitions merged by time.
+// The query process fetches the records from the node, and copies them into its own buffers.
 
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../config/mod.ts";
@@ -14,33 +14,33 @@ import type { NodeChannel } from "./node-channel.ts";
 const NOTHING = new Uint8Array(0);
 const NO_HEADERS: Fields = {};
 
-/** A cursor over the records of one partition. The same object represents the current record to queries. */
+/** A query's cursor over the records of one partition. The cursor object also represents its current record to the query. */
 export class PartitionFeed implements StreamRecord {
   readonly partition: number;
   readonly cursor = new RecordCursor();
-  /** Offset of the record at the cursor. */
+  /** Offset of the record at the query's cursor in this partition. */
   offset = -1;
   timeMs = 0;
-  /** The decoded value, which the caller sets. */
+  /** The decoded value of the current record, which the caller sets after decoding. */
   value: Fields = {};
-  /** Whether the cursor is at a record that was not consumed. */
+  /** Whether the cursor is at a record that the query has not consumed yet. */
   hasRecord = false;
   /**
-   * Whether only offset and time of the current record are known, because it is too large to be kept while records of other
-   * partitions come first. `load` reads it again.
+   * Whether only the offset and time of the partition's current record are in memory: the record is too large to keep
+   * while the query first consumes other partitions. `load` fetches the record again.
    */
   isParked = false;
-  /** The first offset that was not consumed. */
+  /** The partition's first offset that the query has not consumed. */
   position: number;
   readonly #endOffset: number;
-  /** How many bytes one read requests. */
+  /** How many bytes of this partition's records one fetch from the node requests. */
   readonly readBytes: number;
   /** Maximum bytes of fetched records that this partition buffers while the merge consumes other partitions. */
   readonly #keptBytesMax: number;
   /** The buffer into which newly fetched records are copied. Its first `#used` bytes are in use. */
   #buffer: Uint8Array<ArrayBuffer> = NOTHING;
   #used = 0;
-  /** The second buffer, with records fetched earlier. It can be reused once all of them are consumed. */
+  /** The second of two record buffers, with records fetched earlier. It can be reused once the query has consumed all of them. */
   #earlier: Uint8Array<ArrayBuffer> = NOTHING;
   #slices: RecordSlice[] = [];
   #walked = 0;
@@ -63,12 +63,12 @@ export class PartitionFeed implements StreamRecord {
     this.#mustKeep = this.#isAlone;
   }
 
-  /** Size of the stored value. */
+  /** Size in bytes of the current record's stored value. */
   get bytes(): number {
     return this.cursor.valueEnd - this.cursor.valueStart;
   }
 
-  /** The key as text, or as base64 if it is not UTF-8; null when the record has none. */
+  /** The current record's key as text, or as base64 if it is not UTF-8; null when the record has no key. */
   get key(): string | null {
     const { bytes, keyStart, keyEnd } = this.cursor;
     if (keyStart < 0) return null;
@@ -82,18 +82,18 @@ export class PartitionFeed implements StreamRecord {
     return Object.fromEntries(decodeHeaders(bytes, headersStart, headersEnd));
   }
 
-  /** Whether all records that existed at the start were consumed. */
+  /** Whether the query has consumed all records that the partition had when the query started. */
   get isAtEnd(): boolean {
     return !this.hasRecord && this.position >= this.#endOffset;
   }
 
-  /** Moves to the next record, unless the current one was not consumed. `fill`: records must be read first. */
+  /** Moves the cursor to the partition's next record, unless the current record is unconsumed. `fill`: records must be fetched first. */
   step(): "record" | "fill" | "end" {
     if (this.hasRecord) return "record";
     for (;;) {
       const [slice] = this.#slices;
       if (slice === undefined) {
-        // One large record must not keep its memory until the query ends.
+        // Drop an oversized buffer: one large record must not keep its memory until the query ends.
         if (this.#buffer.length > this.#keptBytesMax) this.#buffer = NOTHING;
         return this.#hasEnded || this.position >= this.#endOffset ? "end" : "fill";
       }
@@ -117,7 +117,7 @@ export class PartitionFeed implements StreamRecord {
     }
   }
 
-  /** Consumes the record at the cursor. Its bytes stay valid until the next step. */
+  /** Marks the record at the cursor as consumed by the query. Its bytes stay valid until the next `step`. */
   consume(): void {
     this.hasRecord = false;
     this.position = this.offset + 1;
@@ -131,7 +131,7 @@ export class PartitionFeed implements StreamRecord {
     this.#mustKeep = true;
   }
 
-  /** The offset that follows the buffered records; undefined when the buffer has no room for more. */
+  /** The offset that follows the partition's buffered records; undefined when the buffer has no room for more. */
   get wantedOffset(): number | undefined {
     const last = this.#slices.at(-1);
     const next = last === undefined ? this.position : last.baseOffset + last.count;
@@ -158,13 +158,13 @@ export class PartitionFeed implements StreamRecord {
     if (isFirst) this.#enter();
   }
 
-  /** Whether all records in the older of the two buffers are consumed, so that it can take new records. */
+  /** Whether the query has consumed all records in the older of the two record buffers, so that this buffer can be reused. */
   get #canChange(): boolean {
     const [first] = this.#slices;
     return first === undefined || first.bytes === this.#buffer;
   }
 
-  /** Takes the records of a read of this partition. Their bytes are valid only until the next read. */
+  /** Buffers the records that were fetched for this partition. The given bytes are valid only until the next fetch. */
   keep(slices: readonly RecordSlice[]): void {
     const size = slices.reduce((sum, { start, end }) => sum + end - start, 0);
     const isKept = this.#mustKeep || size <= this.#keptBytesMax;
@@ -177,14 +177,14 @@ export class PartitionFeed implements StreamRecord {
     if (!isKept) this.#park();
   }
 
-  /** Notes the offset and time of the next record, then drops the bytes of the read to save memory. */
+  /** Notes the offset and time of the partition's next record, then drops the fetched bytes to save memory. */
   #park(): void {
     this.isParked = this.step() === "record";
     this.#slices = [];
     this.cursor.reset(NOTHING, 0, 0);
   }
 
-  /** Copies into a buffer that is reused for every read: new buffers would create a megabyte of garbage per millisecond. */
+  /** Copies fetched records into a buffer that is reused: new buffers would create a megabyte of garbage per millisecond. */
   #copied(slice: RecordSlice): RecordSlice {
     const start = this.#used;
     this.#buffer.set(slice.bytes.subarray(slice.start, slice.end), start);
@@ -207,11 +207,11 @@ export class RecordFeed {
   readonly #source: number;
   readonly #recordsMax: number;
   readonly #byNumber: ReadonlyMap<number, PartitionFeed>;
-  /** Partitions with a known next record. The earliest record is last. */
+  /** The partitions whose next record is known, sorted for the merge by time: the earliest record is last. */
   readonly #known: PartitionFeed[] = [];
-  /** Partitions whose next record must still be found. */
+  /** The partitions whose next record must still be found before the merge by time can continue. */
   readonly #unknown: PartitionFeed[];
-  /** Number of consumed records. */
+  /** Number of records that the query has consumed. */
   consumed = 0;
 
   /** @param source Index of the query's input topic: 0, or 1 for the right side of a join. */
@@ -228,12 +228,12 @@ export class RecordFeed {
     this.#recordsMax = recordsMax;
   }
 
-  /** Whether all records that existed at the start were consumed. */
+  /** Whether the query has consumed all records that existed when it started. */
   get isAtEnd(): boolean {
     return this.parts.every((part) => part.isAtEnd);
   }
 
-  /** The partition with the next record; undefined after the last one. */
+  /** Returns the partition that has the next record in time order; undefined after the last record. */
   next(): PartitionFeed | undefined {
     while (this.consumed < this.#recordsMax) {
       const part = this.#unknown.at(-1);
@@ -256,7 +256,7 @@ export class RecordFeed {
     return undefined;
   }
 
-  /** Reads more records of a partition, plus the records of other partitions that the node comes across. */
+  /** Fetches more records of a partition from the node, plus the records of other partitions that the node comes across. */
   #fill(part: PartitionFeed): void {
     const others = this.parts.flatMap((other): readonly [number, number][] => {
       const offset = other === part ? undefined : other.wantedOffset;
@@ -271,7 +271,7 @@ export class RecordFeed {
     part.keep(own);
   }
 
-  /** Consumes the record of the partition that `next` returned. Its bytes stay valid until the call of `next`. */
+  /** Consumes the current record of the partition that `next` returned. Its bytes stay valid until `next` is called again. */
   consume(part: PartitionFeed): void {
     assert(this.#known.pop() === part, "The consumed record must be the next one");
     part.consume();

@@ -1,4 +1,4 @@
-// Ends a request with an error for the client. The main loop of the process catches it.
+// The exception that ends a query with an error for the client. The main loop of the query process catches it.
 
 import type { Result } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
@@ -19,7 +19,7 @@ export function accepted<T>(outcome: Result<T, Refusal>): T {
   throw new Refused(outcome.error);
 }
 
-/** Throws a refusal, if there is one. */
+/** Throws `Refused`, which ends the query with an error reply, if a refusal is given. */
 export function throwIf(refusal: Refusal | undefined): void {
   if (refusal !== undefined) throw new Refused(refusal);
 }

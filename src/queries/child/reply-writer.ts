@@ -1,13 +1,13 @@
-// Sends the text of a reply to the node in chunks. The last chunk goes with the final message of the request.
+// Sends the text of a query's reply from the query process to the node in chunks. The last chunk goes with the query's final message.
 
 import { encodeText } from "../../lib/bytes.ts";
 import type { Coverage } from "../messages.ts";
 import type { NodeChannel } from "./node-channel.ts";
 
-/** Number of buffered characters at which a chunk of the reply is sent. */
+/** Number of buffered characters at which the query process sends a chunk of its reply to the node. */
 const PART_CHARS = 65_536;
 
-/** Buffers the text of one reply and sends it to the node in chunks. */
+/** Buffers the text of one query's reply, and sends it to the node in chunks. */
 export class ReplyWriter {
   readonly #node: NodeChannel;
   readonly #coverage: Coverage;
@@ -25,7 +25,7 @@ export class ReplyWriter {
     this.#node.ask({ ask: "send", ...this.#coverage });
   }
 
-  /** Writes the remaining text into the body of the next message to the node. */
+  /** Writes the remaining text of a query's reply into the body of the next message to the node. */
   end(): Coverage {
     this.#node.body.raw(encodeText(this.#text));
     this.#text = "";

@@ -1,21 +1,21 @@
-// Writes the rows of a statement as JSON, as lines of JSON, or as CSV.
+// Writes the result rows of an SQL statement as JSON, as lines of JSON, or as CSV.
 
 import type { ReplyForm } from "../sql-request.ts";
 
-/** A value of SQLite. */
+/** A value in a result row of SQLite. */
 export type Cell = null | number | bigint | string | Uint8Array;
 
-/** Writes the parts of a reply as text. */
+/** Formats the result of an SQL statement as text in one output format. */
 export interface RowWriter {
-  /** The text before the first row. */
+  /** The text of the reply before the first result row. */
   readonly beginning: string;
-  /** The text of a row. */
+  /** Formats one result row of an SQL statement. */
   row(cells: readonly Cell[], isFirst: boolean): string;
-  /** The text after the last row. */
+  /** Returns the text of the reply after the last result row. */
   ending(stats: string): string;
 }
 
-/** Integers keep their exact value, bytes become base64, and infinity, which JSON does not have, null. */
+/** Formats an SQLite value as JSON. Integers stay exact, blobs become base64, and infinity, which JSON lacks, becomes null. */
 function jsonOf(cell: Cell): string {
   if (typeof cell === "bigint") return cell.toString();
   return JSON.stringify(cell instanceof Uint8Array ? cell.toBase64() : cell);
@@ -28,7 +28,7 @@ function csvOf(cell: Cell): string {
   return text === "" || /[",\n\r]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
-/** Names of columns. A name that occurs again gets a number, as SQLite names the columns of a subquery. */
+/** Makes the column names of an SQL result unique. A repeated name gets a number, as SQLite does for the columns of a subquery. */
 export function distinctNames(names: readonly string[]): readonly string[] {
   const seen = new Set<string>();
   return names.map((name) => {
@@ -39,7 +39,7 @@ export function distinctNames(names: readonly string[]): readonly string[] {
   });
 }
 
-/** Creates the writer for an output format. @param names The names of the columns, each only once. */
+/** Creates the writer of SQL result rows for an output format. @param names The unique names of the columns. */
 export function rowWriter(form: ReplyForm, names: readonly string[]): RowWriter {
   const columns = JSON.stringify(names);
   if (form === "csv") {

@@ -38,7 +38,7 @@ export async function runJoin(
   reply.end();
 }
 
-/** Reads both topics in the order of their append times. For equal times the left record comes first. */
+/** Feeds the records of both topics to a join, in the order of their append times. For equal times the left record comes first. */
 function collect(inputs: Inputs, join: JoinRun): void {
   let record: PartitionFeed | undefined;
   let side: keyof Inputs = "left";

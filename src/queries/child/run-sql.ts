@@ -10,7 +10,7 @@ import { type Cell, distinctNames, rowWriter } from "./row-writer.ts";
 import { attempt, checkParameters, openDatabase, prepare, tablesOf } from "./sql-statement.ts";
 import { TableLoader, type TableStats } from "./table-loader.ts";
 
-/** The tables of an SQL statement, loaded into an SQLite database image. */
+/** The tables of an SQL statement, loaded into an in-memory SQLite database file. */
 interface Loaded {
   readonly image: Uint8Array | undefined;
   readonly covers: "all" | "page";
@@ -29,7 +29,7 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   checkParameters(database, sql, params.length);
   const names = distinctNames(attempt(() => statement.columns()).map(({ name }) => name));
   const writer = rowWriter(request.form, names);
-  // SQLite would store a JavaScript number as a floating-point number.
+  // Bind integer parameters as bigints: SQLite would store a JavaScript number as a floating-point number.
   const values = params.map((value) =>
     typeof value === "boolean" || Number.isSafeInteger(value) ? BigInt(value as number) : value,
   ) as (Cell & (string | null))[];

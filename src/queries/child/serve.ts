@@ -11,14 +11,14 @@ import { runJoin } from "./run-join.ts";
 import { runQuery } from "./run-query.ts";
 import { runSql } from "./run-sql.ts";
 
-/** Runs one request after the other, until the node closes the connection. */
+/** The main loop of a query process: runs one request after the other, until the node closes the connection. */
 export async function serveQueries(): Promise<never> {
   offerToBeKilled();
   const node = new NodeChannel();
   node.send({ ask: "start" });
   for (;;) {
     const { head, body } = node.receive();
-    // Ignore a late cancellation of a request that has already ended.
+    // Ignore a late cancellation of a query that has already ended.
     if (!("run" in head)) continue;
     try {
       node.send({ ask: "end", ...(await run(node, head.run, body)) });
@@ -44,11 +44,11 @@ async function run(
   return {};
 }
 
-/** When the machine runs out of memory, the kernel kills this process before all others. */
+/** Asks the kernel to kill this query process before all other processes when the machine runs out of memory. */
 function offerToBeKilled(): void {
   try {
     writeFileSync("/proc/self/oom_score_adj", "1000");
   } catch {
-    // Not every system has `oom_score_adj`. The node still enforces its own memory limit.
+    // Not every system has `oom_score_adj`. The node still enforces its own memory limit on query processes.
   }
 }

@@ -5,9 +5,9 @@ import { type Refusal, refuse } from "../../model/errors.ts";
 import { tableSql } from "./database-image.ts";
 import { Refused } from "./refused.ts";
 
-/** Maximum number of tables of one statement: their names must fit into the first page of the database. */
+/** Maximum number of tables in one SQL statement: their names must fit into the first page of the SQLite database. */
 const TABLES_MAX = 16;
-/** Maximum bytes of one value, so that a short statement cannot create a huge one. Larger than any record. */
+/** Maximum bytes of one SQL value, so that a short statement cannot create a huge value. Larger than any record. */
 const VALUE_BYTES_MAX = 100_000_000;
 
 const { SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE } = constants;
@@ -24,7 +24,7 @@ const SQLITE_AUTH = 23;
 
 const ONLY_READS = "Statement must read and change nothing: one select, with or values";
 
-/** The error of SQLite as a refusal. */
+/** Converts an error of SQLite into a refusal for the client. */
 export function refusalOf(error: unknown): Refusal {
   const { message, errcode } = error as { readonly message: string; readonly errcode?: number };
   if (errcode === SQLITE_AUTH) return refuse("invalid_sql", ONLY_READS);
@@ -57,7 +57,7 @@ export function attempt<T>(call: () => T): T {
   }
 }
 
-/** Opens a database in memory. @param image Its content, whose memory is freed. */
+/** Opens an SQLite database in memory. @param image The bytes of the database file; their memory is freed by this call. */
 export function openDatabase(image?: Uint8Array): DatabaseSync {
   const database = new DatabaseSync(":memory:", {
     readBigInts: true,
@@ -80,7 +80,7 @@ const allowOnlyReads = (database: DatabaseSync): void =>
     READING.has(action) ? constants.SQLITE_OK : constants.SQLITE_DENY,
   );
 
-/** Prepares the only statement in `sql`. */
+/** Prepares the SQL text in `sql`, which must contain exactly one statement. */
 export function prepare(database: DatabaseSync, sql: string): StatementSync {
   if (!READS.test(sql)) throw new Refused(refuse("invalid_sql", ONLY_READS));
   const statement = attempt(() => database.prepare(sql));
@@ -89,7 +89,7 @@ export function prepare(database: DatabaseSync, sql: string): StatementSync {
   return statement;
 }
 
-/** The names of the tables that a statement reads, spelled as in the statement. */
+/** The names of the tables that an SQL statement reads, spelled as in the statement. */
 export function tablesOf(sql: string): readonly string[] {
   const names: string[] = [];
   using database = openDatabase();
@@ -124,7 +124,7 @@ function missingTable(database: DatabaseSync, sql: string): string | undefined {
   }
 }
 
-/** Checks that a statement has as many parameters as the request has values: SQLite would use null for missing ones. */
+/** Checks that an SQL statement has as many parameters as the request has values: SQLite would use null for missing ones. */
 export function checkParameters(database: DatabaseSync, sql: string, given: number): void {
   const steps = attempt(() => database.prepare(`explain ${sql}`).all()) as unknown as (
     | string

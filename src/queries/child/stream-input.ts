@@ -1,4 +1,4 @@
-// The records of a query or of one side of a join, and what the reply says about them.
+// Reads the input records of a query or of one side of a join, and collects the statistics about them for the reply.
 
 import { decodeText } from "../../lib/bytes.ts";
 import { parseExactJson } from "../../lib/json.ts";
@@ -47,39 +47,36 @@ export class StreamInput {
     return new StreamInput(source, new RecordFeed(node, number, source), decoder, name);
   }
 
-  /** Passes the fields of each object in the record at the cursor of a partition to `take`. */
+  /** Decodes the current record of a partition, and passes the fields of each object in it to `take`. */
   decode({ offset, partition, cursor }: PartitionFeed, take: (fields: Fields) => void): void {
     const value = cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd);
     this.#decoder.decode(value, partition, offset, take);
   }
 
-  /** The records that could not be decoded. */
+  /** Statistics of the records that the query could not decode. */
   get failures(): RecordDecoder["failures"] {
     return this.#decoder.failures;
   }
 
-  /** The partition that was read, or `*` for several. */
+  /** The partition that the query has read, or `*` for several partitions. */
   get partition(): number | "*" {
     return this.source.partition ?? (this.feed.parts.length === 1 ? 0 : "*");
   }
 
-  /**
-   * The offset from which to continue; a list with one per partition when several were read; 0 for a topic that does not exist
-   * yet.
-   */
+  /** The offset from which a later query can continue; a list with one per partition when several were read; 0 for a topic that does not exist yet. */
   get nextOffset(): number | readonly number[] {
     const positions = this.feed.parts.map(({ position }) => position);
     return this.partition === "*" && positions.length > 0 ? positions : (positions[0] ?? 0);
   }
 
-  /** Warns when a result covers only some records because the request does not say how many to read. */
+  /** Warnings for the client when a query's result covers only some records, because the request does not say how many to read. */
   get warnings(): readonly string[] {
     if (this.source.recordsMax !== undefined || this.feed.isAtEnd) return [];
     const { consumed } = this.feed;
     return [`Only ${consumed} records were read: set ${this.#name}.limit to read more, or all`];
   }
 
-  /** `all` when every existing record of the requested partitions was read, from the first one on; `page` otherwise. */
+  /** The coverage of a query's result: `all` when it read every existing record of the requested partitions; `page` otherwise. */
   get covers(): "all" | "page" {
     return this.source.isFromStart && this.feed.isAtEnd ? "all" : "page";
   }

@@ -5,20 +5,20 @@ import { limitExceeded } from "../../streams/mod.ts";
 import { Refused } from "./refused.ts";
 import type { ReplyWriter } from "./reply-writer.ts";
 
-/** Maximum number of characters of aggregates in one JSON object; lines have no such limit. */
+/** Maximum characters of a query's aggregates in a JSON reply; NDJSON replies have no such limit. */
 const AGGREGATE_CHARS_MAX = 4 * limits.STREAM_REPLY_BYTES_MAX;
 
-/** Receives the parts of a reply as JSON text. */
+/** Receives the rows and aggregates of a query's reply as JSON text. */
 export interface StreamOutput {
-  /** Whether the reply is so large that no more rows should be added. */
+  /** Whether the reply to the query is so large that no more rows should be added. */
   readonly isFull: boolean;
   row(json: string): void;
   aggregate(json: string): void;
-  /** @param tail The remaining fields of the reply. */
+  /** @param tail The JSON fields that follow the rows and aggregates in the query's reply. */
   end(tail: string): void;
 }
 
-/** Writes a line per row. */
+/** Writes the result of a query as NDJSON, with one line per row. */
 export class LineOutput implements StreamOutput {
   readonly isFull = false;
   readonly #reply: ReplyWriter;
@@ -40,7 +40,7 @@ export class LineOutput implements StreamOutput {
   }
 }
 
-/** Buffers rows and aggregates for the two lists of a JSON reply. Nothing is sent early, so errors get an HTTP status. */
+/** Buffers a query's rows and aggregates for a JSON reply. Nothing is sent early, so an error still gets its own HTTP status. */
 export class ObjectOutput implements StreamOutput {
   readonly #reply: ReplyWriter;
   readonly #rows: string[] = [];
@@ -66,7 +66,7 @@ export class ObjectOutput implements StreamOutput {
   aggregate(json: string): void {
     this.#aggregates.push(json);
     this.#aggregateChars += json.length;
-    // A page of rows may end early, but a list of aggregates without some of them would be wrong.
+    // Fail a query whose aggregates are too large: a page of rows may end early, but an incomplete list of aggregates would be wrong.
     if (this.#aggregateChars > AGGREGATE_CHARS_MAX)
       throw new Refused(limitExceeded("reply_bytes", AGGREGATE_CHARS_MAX));
   }

@@ -1,4 +1,4 @@
-// Reads the records of tables from the node into an SQLite database.
+// Fetches the records of topics from the node, and loads them as tables into an SQLite database.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { type Json, writeJson } from "../../lib/json.ts";
@@ -14,7 +14,7 @@ import { Refused } from "./refused.ts";
 /** Statistics of the records loaded into an SQL table, in the format of the reply. */
 export interface TableStats extends Partial<SkippedRecords> {
   readonly records: number;
-  /** The offsets from which a later request can continue, one per partition. */
+  /** The offsets from which a later SQL request can continue reading the topic, one per partition. */
   readonly next_offsets: readonly number[];
   /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
   readonly since_ms?: number;
@@ -26,19 +26,19 @@ export class TableLoader {
   readonly #image: DatabaseImage;
   readonly #bytesMax: number;
   readonly #cursor = new RecordCursor();
-  /** Decodes the values of records. Undefined: the records are added as they are. */
+  /** Decodes the values of records for the SQL table. Undefined: the values are loaded as they are. */
   #decoder: RecordDecoder | undefined;
   #sinceMs = 0;
   #records = 0;
 
-  /** @param bytesMax Maximum bytes that all tables together may take. */
+  /** @param bytesMax Maximum bytes that all tables of the SQL statement together may take. */
   constructor(node: NodeChannel, image: DatabaseImage, bytesMax: number) {
     this.#node = node;
     this.#image = image;
     this.#bytesMax = bytesMax;
   }
 
-  /** Loads a table. @param number The table's index in the node's list of tables. */
+  /** Loads a topic's records as an SQL table. @param number The table's index in the node's list of tables. */
   async load(number: number, name: string, source: TableSource): Promise<TableStats> {
     const { ranges, sinceMs, decode } = source;
     this.#decoder = decode && (await RecordDecoder.open(decode, name, `tables.${name}.decode`));
@@ -58,7 +58,7 @@ export class TableLoader {
 
   #read(source: number, { ranges }: TableSource): void {
     const ends = new Map(ranges.map(({ partition, to }) => [partition, to]));
-    /** The partitions that are not finished, with their next offsets. */
+    /** The partitions that are not completely loaded into the SQL table yet, with their next offsets. */
     const nexts = new Map(
       ranges.filter(({ from, to }) => from < to).map(({ partition, from }) => [partition, from]),
     );
@@ -73,13 +73,13 @@ export class TableLoader {
         if (behind >= end) nexts.delete(slice.partition);
         else if (next !== undefined && behind > next) nexts.set(slice.partition, behind);
       }
-      // Retention has removed the rest of the partition.
+      // If a fetch made no progress, retention has deleted the rest of the partition's range: stop loading it.
       if (nexts.get(partition) === offset) nexts.delete(partition);
       this.#checkSize();
     }
   }
 
-  /** Adds the records of a slice with offsets from `from` up to `to`. */
+  /** Adds those records of a fetched batch to the SQL table whose offsets are from `from` up to `to`. */
   #take(slice: PartitionSlice, from: number, to: number): void {
     const cursor = this.#cursor.reset(slice.bytes, slice.start, slice.end);
     for (let offset = slice.baseOffset; offset < to && cursor.next(); offset++) {

@@ -1,6 +1,6 @@
-// Re-syncs a node with files when it lacks too much of the log to send it entry by entry. The receiver asks for the files piece
-// by piece, a few pieces at a time. An interrupted transfer therefore continues where it stopped, and a transfer overloads
-// neither the receiver's disk nor the leader.
+// Re-syncs a node with a snapshot (whole log files) when it lacks too much of the log to get it entry by entry. The
+// receiver asks for the files piece by piece, a few pieces at a time. An interrupted transfer therefore continues where it
+// stopped, and a transfer overloads neither the receiver's disk nor the leader.
 
 import type { Logger } from "../../lib/logger.ts";
 import {
@@ -15,7 +15,7 @@ import {
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
-/** Size of the pieces in which files are transferred. Sender and receiver must use the same value. */
+/** Size of the pieces in which snapshot files are transferred. Sender and receiver must use the same value. */
 const PIECE_BYTES = 256 << 10;
 
 /** Dependencies of both the sender and the receiver of a snapshot's files. */
@@ -26,13 +26,13 @@ interface TransferOptions {
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly sendControl: (to: string, message: ControlMessage) => void;
-  /** Sends a piece of a file. Returns false if the send queue is full. */
+  /** Sends a peer a piece of a snapshot file. Returns false if the send queue is full. */
   readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
 }
 
-/** Identifies a piece of a file. */
+/** Identifies a piece of a file in a snapshot transfer. */
 export interface PieceHead {
-  /** Identifies the transfer: the last log index that the offered files contain. */
+  /** Identifies the snapshot transfer: the last log index that the snapshot's files contain. */
   readonly transfer: number;
   readonly file: number;
   readonly checksum: number;
@@ -48,20 +48,20 @@ interface SendOptions extends TransferOptions {
 interface Sending {
   readonly offer: OfferedFiles;
   readonly files: Map<number, DiskFile>;
-  /** Time of the follower's last request in this transfer. */
+  /** Time of the follower's last request in this snapshot transfer. */
   lastMs: number;
   /** When the snapshot was last offered to the follower. */
   offeredMs: number;
   /** Whether the follower may have missed the leader's offer of a snapshot, because its connection has closed since. */
   isUnheard: boolean;
-  /** Number of file pieces that are being read, or were read and are not sent yet. */
+  /** Number of snapshot file pieces that are being read, or were read and are not sent yet. */
   reads: number;
-  /** Pieces that the transport has not accepted. `send` tries again and returns whether it has now. */
+  /** Snapshot file pieces that the transport has not accepted yet. `send` tries again and returns whether it succeeded. */
   unsent: { readonly send: () => boolean; readonly done: () => void }[];
   isOver: boolean;
 }
 
-/** Sends files to followers. */
+/** The leader's side of snapshot transfers: sends the snapshot's files to followers. */
 export class FileSender {
   readonly #options: SendOptions;
   readonly #sending = new Map<string, Sending>();
@@ -75,8 +75,8 @@ export class FileSender {
   }
 
   /**
-   * Offers a follower files that reach beyond `nextIndex`; undefined when there is nothing to offer now.
-   * @param entryBytes Size of the entries that it lacks; `Infinity` when the log no longer has them.
+   * Offers a follower a snapshot that reaches beyond `nextIndex`; undefined when there is nothing to offer now.
+   * @param entryBytes Size of the log entries that the follower lacks; `Infinity` when the log no longer has them.
    */
   offer(to: string, nextIndex: number, entryBytes: number): OfferedFiles | undefined {
     const now = this.#options.nowMs();
@@ -91,10 +91,10 @@ export class FileSender {
     if (isRemembered && Number.isFinite(entryBytes)) return undefined;
     const offer = this.#options.log.offer();
     if (offer === undefined || offer.index < nextIndex) return undefined;
-    // A damaged segment is sealed early, and may end with entries that are not committed.
+    // Offer no snapshot with uncommitted entries: a damaged segment is sealed early, and may end with such entries.
     if (offer.index > this.#options.committedIndex()) return undefined;
-    // The follower may be in the middle of this transfer. The log may consist of other files by now, but those of the offer are
-    // still open.
+    // The follower may be in the middle of receiving this snapshot, so repeat the same offer. The log may consist of other
+    // files by now, but the offered files are still open.
     const known = this.#sending.get(to);
     if (known?.offer.index === offer.index) {
       known.lastMs = now;
@@ -102,7 +102,7 @@ export class FileSender {
       return known.offer;
     }
     const offered = filesOf(offer);
-    // New entries arrive during each transfer. Resending all files for those few entries would loop for ever.
+    // New entries arrive during each snapshot transfer. Sending a new snapshot for those few entries would loop for ever.
     if (
       offered.reduce((sum, { bytes }) => sum + bytes, 0) >
       this.#options.tuning.filesPerEntriesMax * entryBytes
@@ -114,7 +114,7 @@ export class FileSender {
     const files = new Map<number, DiskFile>();
     const times = { lastMs: now, offeredMs: now, isUnheard: false };
     this.#sending.set(to, { offer, files, ...times, reads: 0, unsent: [], isOver: false });
-    // A merge or a reclaim may delete files before the follower asks for them. A file that is open stays readable.
+    // Open all snapshot files now: a merge or compaction may delete them before the follower asks, but an open file stays readable.
     for (let file = 0; file < offered.length; file++) this.#open(files, offer, file);
     this.#options.logger.info("offering_files", { node: to, index: offer.index });
     return offer;
@@ -163,7 +163,7 @@ export class FileSender {
     );
   }
 
-  /** Sends the pieces that the transport did not accept before. */
+  /** Sends the snapshot file pieces that the transport did not accept before. */
   flush(): void {
     for (const sending of this.#sending.values()) this.#flush(sending);
   }
@@ -178,7 +178,7 @@ export class FileSender {
     return open;
   }
 
-  /** Closes the files of a transfer that is over, once no piece of them is being read. */
+  /** Closes the files of a snapshot transfer that has ended, once no piece of them is being read. */
   #close(sending: Sending): void {
     if (!sending.isOver || sending.reads > 0) return;
     for (const file of sending.files.values()) file.close();
@@ -194,8 +194,8 @@ export class FileSender {
   }
 
   /**
-   * Snapshot transfers without requests: the follower may have missed the offer or have restarted since. The caller must
-   * repeat the offer. A follower that has it already ignores the repetition.
+   * Returns the snapshot transfers in which the follower has requested nothing: it may have missed the offer or have
+   * restarted since. The caller must repeat the offer. A follower that already has the offer ignores the repetition.
    */
   unanswered(): readonly { readonly to: string; readonly index: number }[] {
     const now = this.#options.nowMs();
@@ -237,7 +237,7 @@ export class FileSender {
 
 /** Dependencies of the follower's side of a snapshot transfer. */
 interface ReceiveOptions extends TransferOptions {
-  /** Called when all files are complete and verified. */
+  /** Called when all files of the snapshot are received and verified. */
   readonly complete: (incoming: IncomingFiles) => void;
 }
 
@@ -248,19 +248,19 @@ interface Receiving {
   incoming: IncomingFiles | undefined;
   /** The list of the snapshot's files; undefined until the leader has sent it. */
   offer: OfferedFiles | undefined;
-  /** Whether the sender has reconnected. It may have restarted, and now offer different files up to the same index. */
+  /** Whether the snapshot's sender has reconnected. It may have restarted, and now offer different files up to the same index. */
   isUnsure: boolean;
   isBegun: boolean;
   isVerifying: boolean;
-  /** File number and position of the next piece to request. */
+  /** File number and byte position of the next piece of the snapshot to request. */
   file: number;
   position: number;
-  /** Pieces that were requested and have not arrived, by file and position. */
+  /** Pieces of snapshot files that were requested and have not arrived, by file and position. */
   readonly awaited: Map<
     string,
     { readonly file: number; readonly position: number; askedMs: number }
   >;
-  /** Number of received pieces that are being written to disk. */
+  /** Number of received snapshot pieces that are being written to disk. */
   writing: number;
   bytes: number;
   lastMs: number;
@@ -269,7 +269,7 @@ interface Receiving {
 const isSame = (left: OfferedFiles, right: OfferedFiles): boolean =>
   JSON.stringify(left) === JSON.stringify(right);
 
-/** Receives files from a peer. */
+/** The follower's side of a snapshot transfer: receives the snapshot's files from a peer. */
 export class FileReceiver {
   readonly #options: ReceiveOptions;
   #receiving: Receiving | undefined;
@@ -398,7 +398,7 @@ export class FileReceiver {
     });
   }
 
-  /** Declines the received files: this node has got the same entries, or more, in another way. */
+  /** Declines the received snapshot: this node has got the same log entries, or more, in another way. */
   decline(): void {
     const receiving = this.#receiving;
     if (receiving === undefined) return;

@@ -1,5 +1,5 @@
-// Re-syncs members that lack data: sends log files to followers that are far behind, receives files when this node is far behind,
-// and replaces damaged entries and records with a peer's copies.
+// Re-syncs members that lack data: sends snapshots to followers that are far behind, receives a snapshot when this node is
+// far behind, and replaces damaged entries and records with a peer's copies.
 
 import type { Disk, IncomingFiles } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
@@ -17,10 +17,10 @@ import { FileReceiver, FileSender, type PieceHead } from "./file-transfer.ts";
 import { RecordRepairs } from "./record-repairs.ts";
 import { Repairs } from "./repairs.ts";
 
-/** Everything that one replica does to re-sync itself and others. */
+/** Coordinates one replica's snapshot transfers and its repairs of damaged data, for itself and for its peers. */
 export class Healing {
   readonly repairs: Repairs;
-  /** Number of entries that were fetched from peers because they were lost or damaged here. */
+  /** Number of log entries that were fetched from peers because they were lost or damaged on this node. */
   repairedEntries = 0;
   readonly #consensus: Consensus;
   readonly #records: RecordRepairs;
@@ -75,7 +75,7 @@ export class Healing {
     });
   }
 
-  /** Connected members, the leader first: it has every committed entry. */
+  /** The connected cluster members. The leader comes first, because it has every committed entry. */
   #connectedPeers(): readonly string[] {
     const { membership, raft, self, transport } = this.#consensus;
     return membership.members
@@ -103,7 +103,7 @@ export class Healing {
       this.#consensus.sendControl(nodeId, { kind: "filesEnded", index, isInstalled: true });
   }
 
-  /** Begins to send files to a follower instead of entries, if the follower is far behind. */
+  /** Begins to send a follower a snapshot instead of log entries, if the follower is far behind. */
   offer(to: string, nextIndex: number, entryBytes: number): void {
     const offer = this.#sender.offer(to, nextIndex, entryBytes);
     if (offer !== undefined)
@@ -121,24 +121,24 @@ export class Healing {
     this.#receiver.met(nodeId);
   }
 
-  /** Sends the file pieces that were read from disk and are still unsent. */
+  /** Sends the snapshot file pieces that were read from disk and are still unsent. */
   flush(): void {
     this.#sender.flush();
   }
 
-  /** Ends all file transfers to other nodes. */
+  /** Ends all snapshot transfers to other nodes. */
   close(): void {
     this.#sender.close();
   }
 
-  /** Handles a message with a piece of a file, with entries, or with records. */
+  /** Handles a peer's message with data for a re-sync or repair: a piece of a snapshot file, log entries, or records. */
   take(from: string, peer: Exclude<PeerMessage, { kind: "raft" | "control" }>): void {
     if (peer.kind === "piece") this.#receiver.take(from, peer, peer.bytes);
     else if (peer.kind === "entries") this.repairs.take(from, peer.bytes, peer.entriesStart);
     else this.#records.take(from, peer.repair, peer.floor, peer.kept);
   }
 
-  /** Handles a control message about files, entries or records; ignores all others. */
+  /** Handles a peer's control message about a snapshot transfer or a repair of entries or records; ignores all other messages. */
   handle(from: string, message: ControlMessage): void {
     switch (message.kind) {
       case "wantFiles":
@@ -161,7 +161,7 @@ export class Healing {
         break;
       case "filesEnded":
         this.#sender.end(from, !message.isInstalled);
-        // The files that were sent may be damaged: check this node's own copy of them first.
+        // The follower did not install the snapshot, so its files may be damaged: verify this node's own copy first.
         if (!message.isInstalled) this.#consensus.log.scrubBase();
         this.#consensus.drive(
           message.isInstalled
@@ -174,7 +174,7 @@ export class Healing {
     }
   }
 
-  /** Retries unanswered transfer and repair requests. Call periodically, with the other background work. */
+  /** Retries unanswered snapshot transfer and repair requests. Call periodically, with the other background work. */
   tick(): void {
     this.#receiver.tick();
     this.repairs.tick();

@@ -1,6 +1,6 @@
-// Repairs a damaged file whose log entries no node has any more. Its records are fetched from a peer, partition by partition,
-// and stored as an archive that replaces the file. They carry their own checksums and must cover every live offset. The log's
-// chain of checksums does not cover them any more.
+// Repairs a damaged segment or archive whose log entries no node has any more. Its records are fetched from a peer,
+// partition by partition, and stored as an archive that replaces the file. The records carry their own checksums and must
+// cover every live offset. The log's chain of checksums does not cover them any more.
 
 import type { Logger } from "../../lib/logger.ts";
 import {
@@ -15,7 +15,7 @@ import type { PartitionOffsets } from "../partition-offsets.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
-/** Dependencies of `RecordRepairs`. */
+/** Dependencies of the repair of damaged log files with records from peers (`RecordRepairs`). */
 interface RecordRepairOptions {
   readonly tuning: ReplicaTuning;
   readonly log: SegmentLog;
@@ -40,7 +40,7 @@ export class RecordRepairs {
     this.#options = options;
   }
 
-  /** Starts to repair `damaged` when no repair is in progress, or asks another peer when one has not answered. */
+  /** Starts to repair the file `damaged` when no repair is in progress, or asks another peer when the last one has not answered. */
   tick(damaged: LiveSegment | undefined): void {
     if (this.#isBusy) return;
     const { log, nowMs, offsets } = this.#options;
@@ -54,8 +54,8 @@ export class RecordRepairs {
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
     if (!log.mayKeepRecordsAlone(damaged)) {
-      // The file's entries are needed until a base snapshot includes their state changes. If those changes were never saved
-      // to a delta file, no snapshot can include them, so the repair is impossible.
+      // The damaged segment's entries are needed until a base snapshot includes their state changes. If those changes were
+      // never saved to a delta file, no snapshot can include them, so the repair is impossible.
       if (damaged.isDerived) log.wantBase();
       else log.giveUp(damaged);
       return;
@@ -119,12 +119,12 @@ export class RecordRepairs {
     const answer = (slices: readonly StoredSlice[]): void => {
       if (slices.length > 0) sendRecords(to, repair, floor, encodeKept(key, slices));
     };
-    // Damage on this node is reported where it is found. The peer then asks another node.
+    // If reading the records fails, send no reply: the reader reports the damage, and the peer asks another node.
     if (found instanceof Promise) found.then(answer, () => undefined);
     else answer(found);
   }
 
-  /** Records from a peer have arrived. */
+  /** Handles records that a peer has sent for the repair of a damaged file. */
   take(from: string, sequence: number, floor: number, kept: Uint8Array): void {
     const repair = this.#repair;
     if (repair === undefined || repair.sequence !== sequence) return;

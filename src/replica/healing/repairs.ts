@@ -9,7 +9,7 @@ import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 import type { RecordRepairs } from "./record-repairs.ts";
 
-/** Dependencies of repairs. */
+/** Dependencies of the repair of damaged segments from peers. */
 interface RepairOptions {
   readonly tuning: ReplicaTuning;
   readonly log: SegmentLog;
@@ -18,11 +18,11 @@ interface RepairOptions {
   readonly nowMs: () => number;
   readonly sendControl: (to: string, message: ControlMessage) => void;
   readonly sendEntries: (to: string, firstIndex: number, parts: readonly Uint8Array[]) => void;
-  /** Other members that are connected, in the order in which they should be asked. */
+  /** The other connected cluster members, in the order in which a repair should ask them. */
   readonly peers: () => readonly string[];
-  /** Repairs segments whose entries no peer has. */
+  /** The fallback for damaged segments whose log entries no peer has: it fetches only their records. */
   readonly records: RecordRepairs;
-  /** Called with the number of entries that were repaired. */
+  /** Called with the number of log entries that a repair has restored from a peer. */
   readonly repaired: (entries: number) => void;
 }
 
@@ -30,10 +30,10 @@ interface RepairOptions {
 export class Repairs {
   readonly #options: RepairOptions;
   readonly #damaged: LiveSegment[] = [];
-  /** Segments whose entries a peer no longer has. */
+  /** Damaged segments whose log entries a peer has reported that it no longer has. */
   readonly #lacking = new Set<LiveSegment>();
   #repair: SegmentRepair | undefined;
-  /** The peer that was asked last, and when; undefined when none was asked since the last failure. */
+  /** The peer that the repair asked last for entries, and when; undefined when no peer was asked since the last failure. */
   #asked: { readonly peer: string; readonly atMs: number } | undefined;
   #isBusy = false;
   #turn = 0;
@@ -60,10 +60,10 @@ export class Repairs {
     this.#damaged.push(segment);
   }
 
-  /** Starts the next repair, or asks another peer when one has not answered. */
+  /** Starts the repair of the next damaged segment, or asks another peer when the last one has not answered. */
   tick(): void {
     this.#forgetGone();
-    // Without a connected peer, nothing can be repaired.
+    // Without a connected peer, no damaged segment can be repaired.
     if (this.#options.peers().length === 0) return;
     this.#options.records.tick(this.#damaged.find((damaged) => !this.#hasEntries(damaged)));
     if (this.#isBusy || this.#damaged.length === 0) return;
@@ -76,7 +76,7 @@ export class Repairs {
       this.#ask();
   }
 
-  /** Damaged segments that were reclaimed or replaced meanwhile need no repair. */
+  /** Takes damaged segments off the repair queue if they were compacted or replaced meanwhile. */
   #forgetGone(): void {
     for (const gone of this.#damaged.filter((damaged) => !this.#options.log.has(damaged))) {
       if (gone === this.#repair?.damaged) continue;
@@ -85,13 +85,13 @@ export class Repairs {
     }
   }
 
-  /** Whether a peer may still have the entries of a segment. */
+  /** Whether a peer may still have the log entries of a damaged segment. */
   #hasEntries(damaged: LiveSegment): boolean {
     const isOfLog = damaged.kind === "log" && damaged.firstIndex >= this.#options.log.firstIndex;
     return isOfLog && !this.#lacking.has(damaged);
   }
 
-  /** A peer no longer has the entries that it was asked for. */
+  /** Handles a peer's reply that it no longer has the log entries which a repair asked for. */
   lacks(from: string): void {
     const repair = this.#repair;
     if (repair === undefined || this.#isBusy || this.#asked?.peer !== from) return;
@@ -110,7 +110,7 @@ export class Repairs {
     repair.begin((error) => {
       this.#isBusy = false;
       if (error !== undefined) this.#startOver(error.message);
-      // A segment without entries needs nothing from a peer.
+      // A damaged segment without log entries can be rebuilt without asking a peer.
       else if (repair.isComplete) this.#finish(repair);
       else this.#ask();
     });
@@ -134,7 +134,7 @@ export class Repairs {
     });
   }
 
-  /** A peer asks for entries that it lost. */
+  /** Answers a peer's request for log entries that it has lost. */
   serve(to: string, index: number, lastIndex: number): void {
     const { log, sendEntries, sendControl } = this.#options;
     if (index < log.firstIndex) {
@@ -148,12 +148,12 @@ export class Repairs {
       sendEntries(to, found.firstIndex, parts);
       log.entries.release(found);
     };
-    // Damage on this node is reported where it is found. The peer then asks another node.
+    // If reading the log entries fails, send no reply: the reader reports the damage, and the peer asks another node.
     if (span instanceof Promise) span.then(answer, () => undefined);
     else answer(span);
   }
 
-  /** Entries from a peer have arrived. */
+  /** Handles log entries that a peer has sent for the repair of a damaged segment. */
   take(from: string, bytes: Uint8Array, start: number): void {
     const repair = this.#repair;
     if (repair === undefined || this.#isBusy || this.#asked?.peer !== from) return;

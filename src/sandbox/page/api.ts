@@ -1,4 +1,4 @@
-// Sends the requests of the page to the sandbox.
+// Sends the requests of the sandbox's web page to the sandbox server.
 
 /** An error reply, with a message for the user. */
 export class Refused extends Error {
@@ -34,14 +34,14 @@ async function refusalOf(reply: Response): Promise<Refused> {
   );
 }
 
-/** Sends a request. @throws Refused with the error of the sandbox or the node. */
+/** Sends a request to the sandbox server. @throws Refused with the error of the sandbox or the visitor's node. */
 export async function call<T>(path: string, fields: unknown = {}): Promise<T> {
   const reply = await post(path, fields);
   if (!reply.ok) throw await refusalOf(reply);
   return (await reply.json()) as T;
 }
 
-/** Sends a request whose reply is streamed line by line. */
+/** Sends a request to the sandbox server and yields its streamed reply line by line. */
 export async function* lines(path: string, fields: unknown): AsyncGenerator<unknown> {
   const reply = await post(path, fields);
   if (!reply.ok || reply.body === null) throw await refusalOf(reply);

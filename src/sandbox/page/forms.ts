@@ -1,4 +1,4 @@
-// The forms: create a topic, produce, consume, commit, start over. Each shows its result below it.
+// The forms of the sandbox page: create a topic, produce, consume, commit, start over. Each form shows its result below it.
 
 import { find, make, say } from "../../lib/page/dom.ts";
 import { call, wordsOf } from "./api.ts";
@@ -13,7 +13,7 @@ interface Consumed {
   readonly committed_offset: number | null;
 }
 
-/** Installs the submit handlers of the page's forms. */
+/** Installs the submit handlers of the sandbox page's forms. */
 export function connectForms(): void {
   onSubmit("topic-form", async (fields) => {
     const topic = String(fields.get("topic"));

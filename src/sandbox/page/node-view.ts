@@ -1,4 +1,4 @@
-// Shows the state of the visitor's node. It is requested every second while the page is visible, and redrawn when it has
+// Shows the state of the visitor's node on the sandbox page. The state is fetched every second while the page is visible, and redrawn when it has
 // changed.
 
 import { find, make, makeTable, update } from "../../lib/page/dom.ts";
@@ -28,13 +28,13 @@ interface Topic {
 }
 
 const POLL_MS = 1000;
-/** The topic that is created at the start. */
+/** The example topic that the sandbox page creates at the start of a visit. */
 const FIRST_TOPIC = { topic: "orders", partitions: 2 };
 
 let shown = "";
 let isFirstMade = false;
 
-/** Requests a node and keeps showing its state. */
+/** Asks the sandbox for a trial node, and keeps showing that node's state. */
 export async function watchNode(): Promise<void> {
   try {
     await call("/api/visit");
@@ -51,7 +51,7 @@ export async function watchNode(): Promise<void> {
   await poll();
 }
 
-/** Updates the view of the node. */
+/** Fetches the state of the visitor's node and updates the sandbox page. */
 export async function refresh(): Promise<void> {
   try {
     const view = await call<View>("/api/view");
@@ -70,7 +70,7 @@ export async function refresh(): Promise<void> {
   }
 }
 
-/** Shows a general error at the top of the page. An empty text hides it. */
+/** Shows a general error at the top of the sandbox page. An empty text hides the error. */
 export function showError(text: string): void {
   const notice = find("notice", HTMLParagraphElement);
   if (notice.textContent !== text) notice.textContent = text;
@@ -119,7 +119,7 @@ function table({ topics }: View): HTMLElement {
   );
 }
 
-/** Lists the topics in the menu of a form and keeps the selection. */
+/** Fills the topic menu of a form with `topics`, and keeps the current selection. */
 function offer(form: HTMLFormElement, topics: readonly Topic[]): void {
   const list = form.querySelector("select");
   if (list === null) return;

@@ -1,4 +1,4 @@
-// The entry point of the page.
+// The entry point of the sandbox page's browser script.
 
 import { connectForms } from "./forms.ts";
 import { watchNode } from "./node-view.ts";

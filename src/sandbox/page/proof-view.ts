@@ -1,4 +1,4 @@
-// The crash test: its button, its progress, its verdict, and the report as JSON.
+// The crash test section of the sandbox page: the start button, the progress, the verdict, and the report as JSON.
 
 import { find, make, makeTable, unlessBusy } from "../../lib/page/dom.ts";
 import { lines, wordsOf } from "./api.ts";

@@ -7,30 +7,30 @@ import { Tap } from "./avro-tap.ts";
 import { DecodeError } from "./decoder.ts";
 import { unsnap } from "./snappy.ts";
 
-/** Decompression functions of the platform. They throw for invalid data, and when the output would exceed `bytesMax`. */
+/** Decompression functions of the runtime. They throw for invalid data, and when the output would exceed `bytesMax`. */
 export interface Inflate {
-  /** Raw deflate, RFC 1951. */
+  /** Decompresses raw deflate data (RFC 1951). */
   deflate(bytes: Uint8Array, bytesMax: number): Uint8Array;
   zstandard(bytes: Uint8Array, bytesMax: number): Uint8Array;
 }
 
 const MAGIC = [79, 98, 106, 1];
 const SYNC_BYTES = 16;
-/** Maximum bytes of all decompressed blocks of one record, so that a small record cannot use a lot of memory. */
+/** Maximum bytes of all decompressed Avro blocks in one record, so that a small record cannot use a lot of memory. */
 export const FILE_BYTES_MAX = 16_777_216;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
-/** The header of a file. */
+/** The header of an Avro object container file. */
 export interface FileHeader {
   readonly schemaText: string;
   readonly codec: string;
-  /** Position of the first block. */
+  /** Position of the first data block in the Avro container file. */
   readonly at: number;
   readonly sync: Uint8Array;
 }
 
-/** Reads the header of a file. @throws DecodeError when it is invalid. */
+/** Reads the header of an Avro container file. @throws DecodeError when it is invalid. */
 export function readHeader(bytes: Uint8Array): FileHeader {
   if (!MAGIC.every((byte, i) => bytes[i] === byte)) throw new DecodeError("Not an Avro file");
   const tap = new Tap(bytes, MAGIC.length);
@@ -57,7 +57,7 @@ function textOf(bytes: Uint8Array): string {
   }
 }
 
-/** Reads every object of a file. */
+/** Reads every object in the blocks of an Avro container file. */
 export function* readBlocks(
   bytes: Uint8Array,
   header: FileHeader,
@@ -82,7 +82,7 @@ export function* readBlocks(
   }
 }
 
-/** A block may have one object per byte, and in addition this many objects that take no bytes. */
+/** A block of an Avro container file may have one object per byte, and in addition this many objects that take no bytes. */
 const OBJECTS_EMPTY_MAX = 65_536;
 
 function unpack(packed: Uint8Array, codec: string, inflate: Inflate, bytesMax: number): Uint8Array {
@@ -90,7 +90,7 @@ function unpack(packed: Uint8Array, codec: string, inflate: Inflate, bytesMax: n
     case "null":
       return packed;
     case "snappy": {
-      // The CRC-32 of the decompressed data follows the compressed data, most significant byte first.
+      // In a Snappy block of an Avro file, the big-endian CRC-32 of the decompressed data follows the compressed data.
       const at = packed.length - 4;
       if (at < 0) throw new DecodeError("A block is not Snappy");
       const block = unsnap(packed.subarray(0, at), bytesMax);

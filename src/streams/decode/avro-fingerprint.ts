@@ -1,4 +1,4 @@
-// Computes the schema fingerprint in single-object encoding: CRC-64-AVRO of the schema in Parsing Canonical Form.
+// Computes the schema fingerprint of Avro's single-object encoding: CRC-64-AVRO of the schema in Parsing Canonical Form.
 
 import type { AvroType } from "./avro-schema.ts";
 
@@ -10,7 +10,7 @@ const TABLE: readonly bigint[] = Array.from({ length: 256 }, (_, i) => {
   return bits;
 });
 
-/** The Parsing Canonical Form of the specification: full names, no doc, no aliases, no defaults, no spaces. */
+/** An Avro schema in the specification's Parsing Canonical Form: full names, no doc, no aliases, no defaults, no spaces. */
 export function canonicalForm(type: AvroType, named = new Set<string>()): string {
   switch (type.kind) {
     case "array":
@@ -39,7 +39,7 @@ export function canonicalForm(type: AvroType, named = new Set<string>()): string
   }
 }
 
-/** The eight bytes of the fingerprint, least significant first. */
+/** The eight bytes of an Avro schema's fingerprint, least significant first. */
 export function fingerprint(type: AvroType): Uint8Array {
   let crc = EMPTY;
   for (const byte of new TextEncoder().encode(canonicalForm(type)))

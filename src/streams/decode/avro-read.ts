@@ -1,7 +1,5 @@
-// Compiles a writer's schema and a reader's schema into one function that converts written bytes into a value of the
-// reader's schema:
-// schema resolution of the Avro specification. If a branch of a writer's union does not match, only records with this
-// branch fail.
+// Avro schema resolution: compiles a writer's schema and a reader's schema into one function that converts written bytes
+// into a value of the reader's schema. If a branch of a writer's union does not match, only records with this branch fail.
 
 import type { Fields, Value } from "../compare.ts";
 import { setField } from "../path.ts";
@@ -24,7 +22,7 @@ import { floatValue, shortFloat } from "./floats.ts";
 export type AvroRead = (tap: Tap) => Value;
 
 /**
- * Compiles a function that reads data of the schema `writer` as `reader`. `bytes` is its approximate memory.
+ * Compiles a function that reads Avro data of the schema `writer` as `reader`. `bytes` is the function's approximate memory.
  * @throws SchemaError when the schemas are not compatible.
  */
 export function compileAvro(
@@ -36,13 +34,13 @@ export function compileAvro(
   return { read, bytes: compiler.steps * STEP_BYTES };
 }
 
-/** Maximum number of steps to resolve one schema: nested unions multiply. */
+/** Maximum number of steps to resolve one Avro schema: nested unions multiply the steps. */
 const STEPS_MAX = 50_000;
-/** Upper estimate of the bytes that one step of schema resolution allocates for functions and their types. */
+/** Upper estimate of the bytes that one step of Avro schema resolution allocates for functions and their types. */
 const STEP_BYTES = 500;
 
 class Compiler {
-  /** Records that are already compiled or being compiled, because schemas can be recursive. */
+  /** Avro record types that are already compiled or being compiled, because schemas can be recursive. */
   readonly #records = new Map<AvroRecord, Map<AvroRecord, { read: AvroRead }>>();
 
   steps = 0;
@@ -95,14 +93,14 @@ class Compiler {
 
   #step(place: string, cost = 1): void {
     this.steps += cost;
-    // Not a `SchemaError`, because `#fromUnion` catches those for a single branch.
+    // Do not throw a `SchemaError` here: `#fromUnion` would catch it as the failure of a single union branch.
     if (this.steps > STEPS_MAX) throw new RangeError(`Too many types to resolve at ${place}`);
   }
 
   #fromUnion(writer: AvroUnion, reader: AvroType, place: string): AvroRead {
     const reads = writer.branches.map((branch): AvroRead => {
       try {
-        // If both schemas are the same union, each branch is read as itself.
+        // If the writer's and the reader's Avro schema are the same union, each branch is read as itself.
         return this.read(branch, writer === reader ? branch : reader, place);
       } catch (error) {
         if (!(error instanceof SchemaError)) throw error;
@@ -163,7 +161,7 @@ class Compiler {
   #fields(writer: AvroRecord, reader: AvroRecord, place: string): AvroRead {
     const taken = new Set<AvroField>();
     const byName = new Map(reader.fields.map((field) => [field.name, field]));
-    // Aliases apply only to reader fields whose own name was not written.
+    // Avro aliases apply only to reader fields whose own name is not in the writer's schema.
     const written = new Set(writer.fields.map(({ name }) => name));
     const byAlias = new Map(
       reader.fields
@@ -173,9 +171,9 @@ class Compiler {
     const steps = writer.fields.map((field) => {
       const there = `${place}.${field.name}`;
       const target = byName.get(field.name) ?? byAlias.get(field.name);
-      // If several written fields match a reader field, the first one is used.
+      // If several fields of the Avro writer's schema match a reader field, the first is used.
       if (target === undefined || taken.has(target)) {
-        // An ignored field is read and discarded, which also validates its bytes.
+        // A field that the Avro reader's schema lacks is read and discarded, which also validates its bytes.
         return { name: undefined, read: this.read(field.type, field.type, there) };
       }
       taken.add(target);
@@ -184,7 +182,7 @@ class Compiler {
     const defaults = reader.fields
       .filter((field) => !taken.has(field))
       .map((field) => ({ name: field.name, read: this.#default(field, place) }));
-    // Return fields in the order of the reader's schema, so that rows do not depend on the writer.
+    // Return fields in the order of the Avro reader's schema, so that rows do not depend on the writer.
     const isInOrder =
       defaults.length === 0 &&
       steps
@@ -253,7 +251,7 @@ const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
   bytes: ["string"],
 };
 
-/** Whether a writer's type can be read as a reader's type. Fields of records are not compared here. */
+/** Whether an Avro writer's type can be read as a reader's type. Fields of records are not compared here. */
 function doMatch(writer: AvroType, reader: AvroType): boolean {
   if (writer.kind === "union" || reader.kind === "union") return true;
   if (writer.kind === "array" && reader.kind === "array")
@@ -279,7 +277,7 @@ function numberReader(writer: AvroType, isFloat: boolean): AvroRead {
     case "double":
       return (tap) => floatValue(tap.double());
     default: {
-      // A promoted integer becomes the nearest number of the reader's type.
+      // An Avro integer that is promoted to float or double becomes the nearest number of that type.
       const isInt = writer.kind === "int";
       return (tap) => {
         const value = Number(isInt ? tap.int() : tap.long());

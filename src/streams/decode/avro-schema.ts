@@ -1,6 +1,5 @@
 // Parses Avro schemas (specification 1.12): types with full names, aliases, defaults and logical types. References by name
-// are resolved.
-// Nesting and size are limited.
+// are resolved. The nesting and the size of a schema are limited.
 
 import { jsonErrorAt, parseJson } from "../../lib/json.ts";
 import type { Value } from "../compare.ts";
@@ -33,7 +32,7 @@ export type AvroType =
   | AvroEnum
   | AvroRecord;
 
-/** A union: a value has one of several types. */
+/** Avro's union type: a value has one of several types. */
 export interface AvroUnion {
   readonly kind: "union";
   readonly branches: readonly AvroType[];
@@ -57,12 +56,12 @@ export interface AvroEnum {
   readonly fallback: string | undefined;
 }
 
-/** A record with its fields in order. */
+/** Avro's `record` type, with its fields in order. */
 export interface AvroRecord {
   readonly kind: "record";
   readonly name: string;
   readonly aliases: readonly string[];
-  /** Filled after the record is registered by name, because records can be recursive. */
+  /** The fields of an Avro record type. They are filled in after the type is registered by name, because types can be recursive. */
   readonly fields: AvroField[];
 }
 
@@ -71,11 +70,11 @@ export interface AvroField {
   readonly name: string;
   readonly aliases: readonly string[];
   readonly type: AvroType;
-  /** The default value; undefined when the field has none. */
+  /** The default value of the Avro field; undefined when the field has none. */
   readonly fallback: Value | undefined;
 }
 
-/** Describes why a schema is invalid, and where. */
+/** The error for an invalid Avro or Protobuf schema. It says what is wrong, and where. */
 export class SchemaError extends Error {
   override readonly name = "SchemaError";
 }
@@ -97,21 +96,21 @@ const NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
 type Source = { readonly [key: string]: Value };
 
-/** Line and column of a position, both from 1. */
+/** The line and column of a position in a schema's text, both counted from 1. */
 export function placeIn(text: string, at: number): string {
   const before = text.slice(0, at);
   const line = before.split("\n").length;
   return `line ${line}, column ${at - before.lastIndexOf("\n")}`;
 }
 
-/** Parses a schema. @throws SchemaError with the position of the error. */
+/** Parses an Avro schema. @throws SchemaError with the position of the error. */
 export function parseAvroSchema(text: string): AvroType {
   let source: Value;
   try {
     source = parseJson(text);
   } catch (error) {
     const name = text.trim();
-    // Some schema registries store a primitive type as its bare name, without quotes.
+    // Some schema registries store a primitive Avro type as its bare name, without quotes.
     if (PRIMITIVES.has(name)) return new Parser().type(name, "", "$", 0);
     const at = jsonErrorAt(text);
     const reason = error instanceof Error ? error.message : String(error);
@@ -120,7 +119,7 @@ export function parseAvroSchema(text: string): AvroType {
   return new Parser().type(source, "", "$", 0);
 }
 
-/** The name without its namespace. */
+/** The name of an Avro type without its namespace. */
 export const shortName = (name: string): string => name.slice(name.lastIndexOf(".") + 1);
 
 class Parser {
@@ -264,7 +263,7 @@ class Parser {
   }
 }
 
-/** The full name of a type, and the default namespace for the types inside it. */
+/** The full name of an Avro type, and the default namespace for the types inside it. */
 function nameOf(
   source: Source,
   namespace: string,
@@ -290,7 +289,7 @@ const aliasesOf = ({ aliases }: Source, namespace: string): string[] =>
     alias.includes(".") || namespace === "" ? alias : `${namespace}.${alias}`,
   );
 
-/** The logical type of a type. An unknown or unsuitable one is ignored, as the specification requires. */
+/** The logical type of an Avro type. An unknown or unsuitable logical type is ignored, as the specification requires. */
 function logicalOf(
   source: Source,
   kind: Primitive | "fixed",

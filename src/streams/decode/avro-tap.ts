@@ -3,24 +3,24 @@
 
 import { DecodeError } from "./decoder.ts";
 
-/** Maximum nesting of records, because types can be recursive. */
+/** Maximum nesting of Avro records in a value, because types can be recursive. */
 const DEPTH_MAX = 200;
-/** A record may have one item per byte, and in addition this many items that take no bytes, such as nulls. */
+/** An Avro value may have one array or map item per byte, and in addition this many items that take no bytes, such as nulls. */
 const EMPTY_ITEMS_MAX = 65_536;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
-/** An integer; a bigint beyond 2^53. */
+/** A decoded Avro integer: a number, or a bigint beyond 2^53. */
 export type Integer = number | bigint;
 
 /**
- * Maximum number of values in one record: some for each of its bytes, which may be compressed, and some that take no bytes,
+ * Maximum number of Avro values decoded from one record: some for each of its bytes, which may be compressed, and some that take no bytes,
  * such as empty records and defaults. A million values take a tenth of a second.
  */
 const RECORD_VALUES_MAX = 1_000_000;
 const VALUES_PER_BYTE = 8;
 const EMPTY_VALUES_MAX = 100_000;
-/** Maximum number of values in the default of one field: nested defaults multiply. */
+/** Maximum number of values in the default of one Avro field: nested defaults multiply. */
 const DEFAULT_VALUES_MAX = 10_000;
 
 /** Limits how many values one Avro record, or one default in an Avro schema, may decode to. Throws `DecodeError` above the limit. */
@@ -45,7 +45,7 @@ class ValueBudget {
   }
 }
 
-/** The limit of values for a record with this many bytes. */
+/** Limits the number of Avro values that are decoded from a record of this many bytes. */
 export const recordBudget = (bytes: number): ValueBudget =>
   new ValueBudget(
     "A record",
@@ -66,7 +66,7 @@ export class Tap {
 
   /**
    * @param at Position of the first byte to read.
-   * @param outer The reader of the enclosing record, when `bytes` are one value inside it. Both count against the same limits of
+   * @param outer The reader of the enclosing Avro record, when `bytes` are one value inside it. Both readers count against the same limits of
    * values and of nesting.
    */
   constructor(bytes: Uint8Array, at = 0, outer?: Tap) {
@@ -81,7 +81,7 @@ export class Tap {
     return this.at === this.bytes.length;
   }
 
-  /** Begins to read a nested record with this number of fields. Throws `DecodeError` when records are nested too deeply. */
+  /** Begins to read a nested Avro record with this number of fields. Throws `DecodeError` when records are nested too deeply. */
   enter(fields: number): void {
     this.depth += 1;
     this.budget.spend(1 + fields);
@@ -112,13 +112,13 @@ export class Tap {
     return value;
   }
 
-  /** A zigzag varint of up to 64 bits. Returns a bigint beyond 2^53. */
+  /** Reads an Avro `long`: a zigzag varint of up to 64 bits. Returns a bigint beyond 2^53. */
   long(): Integer {
     let byte = this.byte();
     if (byte < 128) return (byte & 1) === 0 ? byte >> 1 : -((byte + 1) >> 1);
     let value = byte & 127;
     let scale = 128;
-    // Seven bytes have 49 bits, which a double represents exactly.
+    // The first seven bytes of a varint hold 49 bits, which a double represents exactly.
     for (let i = 1; i < 7; i++) {
       byte = this.byte();
       value += (byte & 127) * scale;
@@ -152,7 +152,7 @@ export class Tap {
     return value;
   }
 
-  /** The next `length` bytes. They are a view into the record, not a copy. */
+  /** Reads the next `length` bytes of the Avro data. They are a view into the record, not a copy. */
   raw(length: number): Uint8Array {
     this.#need(length);
     const bytes = this.bytes.subarray(this.at, this.at + length);
@@ -169,7 +169,7 @@ export class Tap {
     this.#need(length);
     const start = this.at;
     this.at += length;
-    // For short ASCII texts this loop is faster than the decoder.
+    // For short ASCII texts this loop is faster than `TextDecoder`.
     if (length <= 16) {
       let text = "";
       let i = start;
@@ -193,7 +193,7 @@ export class Tap {
     return length;
   }
 
-  /** Number of items in the next block of an array or a map; 0 after the last block. */
+  /** Reads the number of items in the next block of an Avro array or map; 0 after the last block. */
   count(): number {
     let count = this.long();
     if (count === 0) return 0;
@@ -226,7 +226,7 @@ export class TapWriter {
     this.budget = budget;
   }
 
-  /** The written bytes, valid until the next `reset`. */
+  /** The Avro bytes written so far, valid until the next `reset`. */
   view(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }

@@ -6,21 +6,21 @@ import { isoDay, isoMoment } from "../time.ts";
 import type { Logical } from "./avro-schema.ts";
 import type { Integer, Tap } from "./avro-tap.ts";
 
-/** Reads a value as bytes. */
+/** Reads an Avro `bytes` or `fixed` value. */
 type ReadBytes = (tap: Tap) => Uint8Array;
 
 const hex = (bytes: Uint8Array): string => bytes.toHex();
 
-/** A two's complement integer, most significant byte first. */
+/** Decodes a big-endian two's complement integer. */
 export function signedInteger(bytes: Uint8Array): bigint {
   if (bytes.length === 0) return 0n;
   return BigInt.asIntN(8 * bytes.length, BigInt(`0x${hex(bytes)}`));
 }
 
-/** Larger decimals are returned as base64, because the cost of conversion grows with the square of their length. */
+/** Largest Avro decimal in bytes that is converted to digits. Larger decimals become base64: conversion takes quadratic time. */
 const DECIMAL_BYTES_MAX = 512;
 
-/** Reads bytes or a fixed, according to its logical type. */
+/** Creates the reader of an Avro `bytes` or `fixed` value, according to its logical type. */
 export function bytesReader(read: ReadBytes, logical: Logical | undefined): (tap: Tap) => Value {
   switch (logical?.kind) {
     case "decimal": {
@@ -49,7 +49,7 @@ export function bytesReader(read: ReadBytes, logical: Logical | undefined): (tap
   }
 }
 
-/** Reads an integer, according to its logical type. */
+/** Creates the reader of an Avro integer, according to its logical type. */
 export function integerReader(
   read: (tap: Tap) => Integer,
   logical: Logical | undefined,

@@ -6,11 +6,11 @@ import { type Integer, TapWriter } from "./avro-tap.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatOfWord } from "./floats.ts";
 
-/** The variants of the JSON encoding. */
+/** Options for reading the variants of Avro's JSON encoding. */
 export interface JsonForm {
-  /** Missing fields get the default of the schema, if there is one. */
+  /** Whether fields that the JSON lacks get their default from the Avro schema, if it has one. */
   readonly applyDefaults: boolean;
-  /** The value is a default. In defaults, the value of a union does not name its branch. */
+  /** Whether the JSON value is a default from an Avro schema. In defaults, the value of a union does not name its branch. */
   readonly isDefault: boolean;
 }
 
@@ -52,7 +52,7 @@ function bytesOf(value: Value, place: string): Uint8Array {
   return bytes;
 }
 
-/** Writes a JSON value as a value of `type`. @throws DecodeError when it does not fit the type. */
+/** Writes a JSON value in Avro's binary encoding of `type`. @throws DecodeError when the value does not fit the type. */
 export function writeAvro(
   into: TapWriter,
   type: AvroType,
@@ -63,7 +63,7 @@ export function writeAvro(
 ): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
   if (value === undefined) throw new DecodeError(`Nothing at ${place}`);
-  // Only values from schema defaults count against the budget: the record's length already limits all others.
+  // Only values from Avro schema defaults count against the limit of values: the record's length already limits all others.
   if (form.isDefault) into.budget.spend(1);
   switch (type.kind) {
     case "null":
@@ -156,7 +156,7 @@ function fieldsOf(value: Value, place: string): Fields {
 const labelOf = (type: AvroType): string => ("name" in type ? type.name : type.kind);
 
 /**
- * In the JSON encoding, the value of a union is null, or an object whose only field is the name of the branch. Many writers
+ * In Avro's JSON encoding, the value of a union is null, or an object whose only field is the name of the branch. Many writers
  * omit this object, so a bare value is assigned to the first branch that it fits.
  */
 function writeUnion(
@@ -193,7 +193,7 @@ function writeUnion(
   writeAvro(into, branch, inner, form, place, depth + 1);
 }
 
-/** Whether a JSON value can have the type `type`. The parts of the value are not checked. */
+/** Whether a JSON value can have the Avro type `type`. Nested values are not checked. */
 function looksLike(value: Value, type: AvroType, { applyDefaults }: JsonForm): boolean {
   switch (type.kind) {
     case "null":
@@ -233,7 +233,7 @@ function looksLike(value: Value, type: AvroType, { applyDefaults }: JsonForm): b
 const isFields = (value: Value): value is Fields =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** The default of a union must be a value of its first branch; since Avro 1.12, of any branch. */
+/** The default of an Avro union must be a value of its first branch; since Avro 1.12, of any branch. */
 function writeDefaultUnion(
   into: TapWriter,
   branches: readonly AvroType[],
@@ -246,7 +246,7 @@ function writeDefaultUnion(
     try {
       writeAvro(trial, branch, value, DEFAULT_FORM, place, depth + 1);
     } catch {
-      // If the budget of values is used up, the remaining branches fail at once.
+      // Try the next branch of the Avro union. If the limit of values is used up, the remaining branches fail at once.
       continue;
     }
     into.long(index);

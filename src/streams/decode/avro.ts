@@ -1,5 +1,4 @@
-// Decodes Avro records in four encodings and resolves them to the reader's schema. Only values that are objects are
-// accepted.
+// Decodes Avro records in five encodings and resolves them to the reader's schema. Only values that are objects are accepted.
 
 import { parseJson } from "../../lib/json.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -20,9 +19,9 @@ export type AvroEncoding = "binary" | "json" | "single_object" | "ocf" | "conflu
 
 /** The parameters of an Avro decoder. */
 export interface AvroSpec {
-  /** The reader's schema. Undefined: the writer's schema, which only `ocf` and `confluent` records identify. */
+  /** The Avro reader's schema. Undefined: the writer's schema, which only the encodings `ocf` and `confluent` identify in the record. */
   readonly readerText: string | undefined;
-  /** The writer's schema. Undefined: the reader's schema. */
+  /** The Avro writer's schema. Undefined: the same as the reader's schema. */
   readonly writerText: string | undefined;
   readonly encoding: AvroEncoding;
   /** The writer schemas by schema registry id, for records in Confluent's wire format. */
@@ -35,7 +34,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true });
 const SINGLE_OBJECT = [0xc3, 0x01];
 const FINGERPRINT_BYTES = 8;
 
-/** Creates a decoder. `invalid_schema` says which schema is invalid, and where. */
+/** Creates an Avro decoder. Fails with `invalid_schema`, which says which schema is invalid, and where. */
 export function makeAvroDecoder(spec: AvroSpec): Result<Decoder, Refusal> {
   try {
     const reader = spec.readerText === undefined ? undefined : parse("", spec.readerText);
@@ -72,12 +71,12 @@ function parse(which: string, text: string): AvroType {
   }
 }
 
-/** Reads the objects in one record. */
+/** Reads the Avro objects in one record of a topic. */
 type ReadRecord = (bytes: Uint8Array) => Iterable<Value>;
 
 /**
- * Creates a decoder from a read function: converts exceptions to a reason, and passes on objects only after all of them
- * were read.
+ * Creates an Avro decoder from a read function. The decoder converts exceptions to an error text, and passes on a record's
+ * objects only after all of them were read.
  */
 function decoderOf(read: ReadRecord, sizeOf: () => number): Decoder {
   return {
@@ -128,10 +127,10 @@ function singleObject(mark: Uint8Array, read: AvroRead): ReadRecord {
   };
 }
 
-/** Memory for the cached schemas of writers: the records of one topic usually share a few. */
+/** Memory limit of the cache of Avro writer schemas: the records of one topic usually share a few schemas. */
 const WRITERS_BYTES_MAX = 8_388_608;
 
-/** Compiles the schemas of writers when the first record needs them, and caches the read functions. */
+/** Compiles each Avro writer's schema when the first record needs it, and caches the read functions. */
 class Writers {
   readonly #reader: AvroType | undefined;
   readonly #reads = new Map<string, AvroRead>();

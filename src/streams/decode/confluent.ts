@@ -1,12 +1,12 @@
-// Confluent's framing of records: a zero byte, the number of the writer's schema in a registry as four bytes, most significant
-// first, and then the record. The request contains the schemas by their numbers.
+// Confluent's wire format of records: a zero byte, the schema registry id of the writer's schema as four big-endian bytes,
+// and then the payload. The query's request contains the schemas by their ids.
 
 import { Tap } from "./avro-tap.ts";
 import { DecodeError } from "./decoder.ts";
 
 const HEAD_BYTES = 5;
 
-/** Removes the frame of a record. @throws DecodeError when there is none. */
+/** Splits a record in Confluent's wire format into its schema id and its payload. @throws DecodeError when it has another format. */
 export function unframe(bytes: Uint8Array): { readonly number: number; readonly tap: Tap } {
   if (bytes.length < HEAD_BYTES || bytes[0] !== 0)
     throw new DecodeError("Not in Confluent's framing");

@@ -1,13 +1,13 @@
-// The common interface of all formats: it converts the bytes of a record into fields.
+// The common interface of the decoders for JSON, Avro and Protobuf, which convert the bytes of a record into fields.
 
 import type { Fields } from "../compare.ts";
 
-/** Converts the bytes of records into fields. It keeps no state between records. */
+/** Converts the bytes of records into fields for queries. A decoder keeps no state between records. */
 export interface Decoder {
   /** Approximate memory that the decoder takes, in bytes. */
   readonly bytes: number;
   /**
-   * Decodes one record and passes its fields to `take`: once, or for a container file once per object. It does not call
+   * Decodes one record and passes its fields to `take`: once, or for an Avro container file once per object. It does not call
    * `take` when any part cannot be decoded. The bytes belong to the caller and may change after the call.
    * @returns the reason why the record cannot be decoded; undefined on success.
    */

@@ -1,8 +1,8 @@
-// Doubles that JSON cannot represent become texts, as in the JSON encoding of Protobuf.
+// Converts decoded floating-point numbers to JSON. NaN and infinities become texts, as in the JSON encoding of Protobuf.
 
 import type { Value } from "../compare.ts";
 
-/** The double itself, or the text `NaN`, `Infinity` or `-Infinity`. */
+/** Converts a double to a JSON value: the double itself, or the text `NaN`, `Infinity` or `-Infinity`. */
 export const floatValue = (value: number): Value =>
   Number.isFinite(value) ? value : String(value);
 

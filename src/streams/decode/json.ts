@@ -24,7 +24,7 @@ export const jsonDecoder: Decoder = {
   },
 };
 
-/** Decodes JSON objects in Confluent's framing. Their schema does not matter. */
+/** Decodes JSON objects in Confluent's wire format. Their schema id is ignored. */
 export const framedJsonDecoder: Decoder = {
   bytes: 0,
   decode(bytes, take) {

@@ -1,4 +1,4 @@
-// Creates the decoder for a request. Parsed schemas are cached by their text (LRU).
+// Creates the record decoder for a query. Parsed schemas are cached by their text (LRU).
 
 import { type Json, writeJson } from "../../lib/json.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -10,13 +10,13 @@ import type { Decoder } from "./decoder.ts";
 import { framedJsonDecoder, jsonDecoder } from "./json.ts";
 import { makeFramedProtoDecoder, makeProtoDecoder } from "./proto.ts";
 
-/** The decoding options, as requests specify them. */
+/** The options for decoding records, as the HTTP request of a query specifies them. */
 export interface DecodeSpec {
   readonly type: "json" | "avro" | "proto" | "protobuf";
   readonly encoding?: AvroEncoding | undefined;
   readonly schema_text?: string | undefined;
   readonly schema?: unknown;
-  /** For `confluent`: the schemas by registry id, as text or as JSON. */
+  /** For records in Confluent's wire format: the schemas by registry id, as text or as JSON. */
   readonly schemas?: Readonly<Record<string, unknown>> | undefined;
   readonly writer_schema_text?: string | undefined;
   readonly writer_schema?: unknown;
@@ -25,16 +25,16 @@ export interface DecodeSpec {
   readonly field_aliases?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
-/** Maximum length of one schema in characters. */
+/** Maximum length of one Avro or Protobuf schema in characters. */
 export const SCHEMA_CHARS_MAX = 262_144;
-/** Maximum number of cached decoders, and their total memory. */
+/** Maximum number of cached record decoders, and their maximum total memory. */
 const KEPT_MAX = 64;
 const KEPT_BYTES_MAX = 33_554_432;
 
-/** Creates decoders and caches the most recently used ones. */
+/** Creates record decoders, and caches the most recently used. */
 export class Decoders {
   readonly #inflate: Inflate;
-  /** Decoders by decoding options, in the order of their last use. */
+  /** The cached record decoders by their decoding options, in the order of their last use. */
   readonly #kept = new Map<string, Decoder>();
 
   /** @param inflate Decompresses the blocks of Avro files. */
@@ -42,19 +42,19 @@ export class Decoders {
     this.#inflate = inflate;
   }
 
-  /** Number of cached decoders. */
+  /** Number of cached record decoders. */
   get size(): number {
     return this.#kept.size;
   }
 
-  /** Approximate memory of the cached decoders. */
+  /** Approximate bytes of memory of the cached record decoders. */
   get bytes(): number {
     let bytes = 0;
     for (const [asked, decoder] of this.#kept) bytes += decoder.bytes + 2 * asked.length;
     return bytes;
   }
 
-  /** The decoder for a request. `invalid_schema` says where its schema is invalid. */
+  /** Returns the record decoder for a query's decoding options. Fails with `invalid_schema`, which says where the schema is invalid. */
   get(spec: DecodeSpec, parameter: string): Result<Decoder, Refusal> {
     if (spec.type === "json")
       return succeed(spec.encoding === "confluent" ? framedJsonDecoder : jsonDecoder);
@@ -115,7 +115,7 @@ export class Decoders {
 
   #keep(asked: string, decoder: Decoder): void {
     this.#kept.set(asked, decoder);
-    // Decoders for Avro files grow, because they cache the schemas of the files.
+    // Measure the cache again: decoders for Avro container files grow, because they cache the schemas found in the files.
     let bytes = this.bytes;
     for (const [oldest, { bytes: size }] of this.#kept) {
       if (this.#kept.size <= KEPT_MAX && bytes <= KEPT_BYTES_MAX) return;
@@ -128,7 +128,7 @@ export class Decoders {
 const missing = (parameter: string): Refusal =>
   refuse("missing_fields", `Required fields are missing: ${parameter}`, { missing: [parameter] });
 
-/** Returns a schema that the request has as text or as JSON. */
+/** Returns the text of an Avro or Protobuf schema, which a request may give as text or as JSON. */
 function schemaText(
   text: string | undefined,
   schema: unknown,
@@ -140,7 +140,7 @@ function schemaText(
   return succeed(given);
 }
 
-/** Returns the schemas for Confluent's framing by number. Other encodings have none. */
+/** Returns the schemas for Confluent's wire format by registry id. Other encodings have no such schemas. */
 function numberedSchemas(
   { encoding, schemas }: DecodeSpec,
   parameter: string,

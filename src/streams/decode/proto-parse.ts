@@ -51,17 +51,17 @@ const ENUM_MAX = 2_147_483_647;
 /** A parsed `.proto` file. */
 export interface ParsedProto {
   readonly file: FileDescriptorProto;
-  /** Position of the type name of each field, for error messages. */
+  /** Position of each field's type name in the `.proto` text, for error messages. */
   readonly places: ReadonlyMap<FieldDescriptorProto, number>;
   readonly imports: readonly { readonly path: string; readonly at: number }[];
-  /** Creates an error with a position in the file. */
+  /** Creates a schema error with a position in the `.proto` file. */
   readonly error: (message: string, at: number) => SchemaError;
 }
 
-/** Parses a file. @throws SchemaError with the position of the error. */
+/** Parses the text of a `.proto` file. @throws SchemaError with the position of the error. */
 export const parseProto = (text: string): ParsedProto => new Parser(text).file();
 
-/** The JSON name of a field: a letter after an underscore becomes upper case, and underscores are removed. */
+/** The JSON name of a Protobuf field: a letter after an underscore becomes upper case, and underscores are removed. */
 const jsonName = (name: string): string =>
   name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
 
@@ -149,7 +149,7 @@ class Parser {
     tokens.expect("{");
     const optionals: FieldDescriptorProto[] = [];
     while (!tokens.skip("}")) this.#member(message, depth, optionals);
-    // The compiler represents a proto3 `optional` field as a oneof with one field. These oneofs follow the declared ones.
+    // The Protobuf compiler represents a proto3 `optional` field as a oneof with one field. These oneofs follow the declared oneofs.
     for (const field of optionals) {
       field.oneofIndex = message.oneofDecl.length;
       message.oneofDecl.push(create(OneofDescriptorProtoSchema, { name: `_${field.name}` }));
@@ -186,7 +186,7 @@ class Parser {
         return;
       case "map":
         tokens.take();
-        // `map` can also be the name of a type.
+        // In a `.proto` file, `map` starts a map field only if `<` follows: `map` can also be the name of a type.
         if (tokens.is("<")) this.#map(message);
         else this.#field(message, depth, Label.OPTIONAL, "map", at);
         return;
@@ -345,7 +345,7 @@ class Parser {
     return result;
   }
 
-  /** Extensions are parsed and discarded. When decoding, their fields count as unknown fields. */
+  /** Protobuf extensions are parsed and discarded. When decoding, their fields count as unknown fields. */
   #extend(depth: number): void {
     const tokens = this.#tokens;
     this.#typeName();
@@ -402,7 +402,7 @@ class Parser {
     return name;
   }
 
-  /** Keeps only the options that affect bytes or names: `packed` and `json_name`. */
+  /** Parses a Protobuf field's options, and keeps only those that affect bytes or names: `packed` and `json_name`. */
   #fieldOptions(field: FieldDescriptorProto): void {
     const tokens = this.#tokens;
     if (!tokens.is("[")) return;
@@ -442,7 +442,7 @@ class Parser {
     this.#skipTo("[", "]");
   }
 
-  /** Skips the text between two brackets. It is iterative, because such blocks can be nested arbitrarily deep. */
+  /** Skips the `.proto` text between two brackets. Uses a loop, not recursion, because such blocks can be nested arbitrarily deep. */
   #skipTo(open: string, close: string): void {
     const tokens = this.#tokens;
     tokens.expect(open);

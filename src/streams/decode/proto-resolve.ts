@@ -37,9 +37,7 @@ const WELL_KNOWN: ReadonlyMap<string, DescFile> = new Map(
 
 type Kind = "message" | "enum";
 
-/**
- * Resolves the types of a file and creates the registry of the Protobuf library. @throws SchemaError for an unknown type.
- */
+/** Resolves the types of a `.proto` file and creates the registry of the Protobuf library. @throws SchemaError for an unknown type. */
 export function resolveProto(parsed: ParsedProto): FileRegistry {
   const { file, imports, error } = parsed;
   const symbols = new Map<string, Kind>();
@@ -82,7 +80,7 @@ export function resolveProto(parsed: ParsedProto): FileRegistry {
   }
 }
 
-/** Searches for a type name in the message itself, and then in each enclosing scope. */
+/** Resolves a Protobuf field's type name: searches in the message itself, and then in each enclosing scope. */
 function resolveField(
   field: FieldDescriptorProto,
   scope: string,

@@ -2,7 +2,7 @@
 
 import { placeIn, SchemaError } from "./avro-schema.ts";
 
-/** One token of the text. For a string, `text` has no quotes, and escapes are decoded. */
+/** One token of a `.proto` file. For a string, `text` has no quotes, and escapes are decoded. */
 export interface Token {
   readonly kind: "word" | "number" | "string" | "mark" | "end";
   readonly text: string;
@@ -34,7 +34,7 @@ const unquote = (quoted: string): string =>
           : (LETTERS[letter] ?? letter),
     );
 
-/** Reads tokens one after the other. */
+/** The tokenizer for `.proto` files: reads tokens one after the other. */
 export class Tokens {
   readonly #text: string;
   #at = 0;
@@ -45,43 +45,43 @@ export class Tokens {
     this.#next = this.#read();
   }
 
-  /** The next token, without consuming it. */
+  /** The next token of the `.proto` file, without consuming it. */
   get peek(): Token {
     return this.#next;
   }
 
-  /** Consumes the next token. */
+  /** Consumes the next token of the `.proto` file. */
   take(): Token {
     const token = this.#next;
     if (token.kind !== "end") this.#next = this.#read();
     return token;
   }
 
-  /** Consumes the next token if it is this word or punctuation. Returns whether it was. */
+  /** Consumes the next `.proto` token if it is the given word or punctuation. Returns whether it was. */
   skip(text: string): boolean {
     if (!this.is(text)) return false;
     this.take();
     return true;
   }
 
-  /** Whether the next token is this word or punctuation. */
+  /** Whether the next `.proto` token is the given word or punctuation. */
   is(text: string): boolean {
     return this.#next.text === text && (this.#next.kind === "mark" || this.#next.kind === "word");
   }
 
-  /** Consumes this word or punctuation. Throws when the next token is different. */
+  /** Consumes the given word or punctuation. Throws when the next `.proto` token is different. */
   expect(text: string): Token {
     if (!this.is(text)) throw this.error(`Expected ${text}, found ${this.shown()}`);
     return this.take();
   }
 
-  /** Consumes a word. @param what Describes the expected word in the error message. */
+  /** Consumes a word of the `.proto` file. @param what Describes the expected word in the error message. */
   word(what: string): string {
     if (this.#next.kind !== "word") throw this.error(`Expected ${what}, found ${this.shown()}`);
     return this.take().text;
   }
 
-  /** Consumes a string. Adjacent strings are joined. */
+  /** Consumes a string literal of the `.proto` file. Adjacent strings are joined. */
   string(): string {
     if (this.#next.kind !== "string") throw this.error(`Expected a string, found ${this.shown()}`);
     let text = "";
@@ -89,7 +89,7 @@ export class Tokens {
     return text;
   }
 
-  /** Consumes a whole number. */
+  /** Consumes an integer literal of the `.proto` file. */
   integer(): number {
     const isMinus = this.skip("-");
     const value = Number(this.#next.text);
@@ -100,12 +100,12 @@ export class Tokens {
     return isMinus ? -number : number;
   }
 
-  /** The next token, as error messages show it. */
+  /** The next `.proto` token, as error messages show it. */
   shown(): string {
     return this.#next.kind === "end" ? "the end" : this.#next.text.slice(0, 40);
   }
 
-  /** Creates an error at the next token, or at another position. */
+  /** Creates a schema error at the next token of the `.proto` file, or at another position. */
   error(message: string, at = this.#next.at): SchemaError {
     return new SchemaError(`${message} at ${placeIn(this.#text, at)}`);
   }
@@ -115,8 +115,8 @@ export class Tokens {
     SPACE.exec(this.#text);
     const at = SPACE.lastIndex;
     if (at === this.#text.length) return { kind: "end", text: "", at };
-    // Checked here and not in the pattern: with many unclosed comments, the pattern would search to the end of the text for
-    // each of them.
+    // Detect an unclosed `.proto` comment here, not in the token pattern: with many unclosed comments, the pattern would
+    // search to the end of the text for each of them.
     if (this.#text.startsWith("/*", at)) throw this.error("A comment is not closed", at);
     TOKEN.lastIndex = at;
     const match = TOKEN.exec(this.#text);

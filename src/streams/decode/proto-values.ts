@@ -17,12 +17,12 @@ import { setField } from "../path.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 
-/** Maximum nesting of messages, as in Protobuf's own libraries. */
+/** Maximum nesting of Protobuf messages, as in Protobuf's own libraries. */
 const DEPTH_MAX = 100;
 
 type Show = (value: unknown, depth: number) => Value;
 
-/** Converts the messages of one file. The conversion is prepared once per type. */
+/** Converts decoded Protobuf messages of one `.proto` file into fields. The conversion is prepared once per message type. */
 export class MessageViewer {
   readonly #registry: Registry;
   readonly #shown = new Map<DescMessage, (message: Message, depth: number) => Fields>();
@@ -31,7 +31,7 @@ export class MessageViewer {
     this.#registry = registry;
   }
 
-  /** The fields of a message. @throws DecodeError when the message is nested too deeply. */
+  /** Converts a decoded Protobuf message into fields. @throws DecodeError when the message is nested too deeply. */
   fields(type: DescMessage, message: Message): Fields {
     return this.#viewOf(type)(message, 0);
   }
@@ -44,7 +44,7 @@ export class MessageViewer {
       name: field.name,
       key: field.localName,
       oneof: field.oneof?.localName,
-      // A field without explicit presence always has a value, at least its default.
+      // A Protobuf field without explicit presence always has a value, at least its default.
       isAlwaysThere: field.presence === Presence.IMPLICIT && field.oneof === undefined,
       show: undefined as Show | undefined,
     }));
@@ -63,7 +63,7 @@ export class MessageViewer {
           if (!column.isAlwaysThere && !isFieldSet(message, field)) continue;
           value = parts[key];
         }
-        // A field's converter is built at first use, because message types can be recursive.
+        // A Protobuf field's converter is built at first use, because message types can be recursive.
         column.show ??= this.#showField(field);
         setField(fields, column.name, column.show(value, depth));
       }
@@ -108,8 +108,8 @@ export class MessageViewer {
   }
 
   /**
-   * @param isField Whether the value is a singular field: there the library already returns the wrapped value, and a Struct
-   * as an object.
+   * @param isField Whether the message is the value of a singular field. There, the Protobuf library already unwraps
+   *   wrapper types, and returns a Struct as an object.
    */
   #showMessage(type: DescMessage, isField: boolean): Show {
     const { typeName } = type;
@@ -167,7 +167,7 @@ function showScalar(scalar: ScalarType): Show {
   }
 }
 
-/** The name of an enum value, or its number when the schema does not have it. */
+/** Converts a Protobuf enum value to its name, or to its number when the schema does not have the value. */
 function showEnum(type: DescEnum): Show {
   if (type.typeName === "google.protobuf.NullValue") return () => null;
   return (value) => type.value[value as number]?.name ?? (value as number);

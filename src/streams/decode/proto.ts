@@ -24,20 +24,20 @@ import { readSchema } from "./quoted-schema.ts";
 /** The parameters of a Protobuf decoder. */
 export interface ProtoSpec {
   readonly text: string;
-  /** Full or short name of the message; undefined when the file has only one top-level message. */
+  /** Full or short name of the Protobuf message type; undefined when the `.proto` file has only one top-level message. */
   readonly message: string | undefined;
   readonly encoding: "binary" | "json";
-  /** Alternative names of fields in JSON, by the field name in the file. */
+  /** Alternative names of fields in JSON records, by the field's name in the `.proto` file. */
   readonly aliases: Readonly<Record<string, readonly string[]>>;
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 const NAMES_SHOWN_MAX = 10;
-/** Maximum memory of a decoder per message and per character of the schema. */
+/** Upper estimates of a Protobuf decoder's memory in bytes, per message type and per character of the schema. */
 const MESSAGE_BYTES = 4000;
 const CHAR_BYTES = 200;
 
-/** Creates a decoder. `invalid_schema` says where the schema is invalid, or which messages it has to choose from. */
+/** Creates a Protobuf decoder. Fails with `invalid_schema`, which says where the schema is invalid, or lists the messages to choose from. */
 export const makeProtoDecoder = (spec: ProtoSpec): Result<Decoder, Refusal> =>
   decoderOf(() => {
     const schema = load(spec.text);
@@ -53,8 +53,8 @@ export const makeProtoDecoder = (spec: ProtoSpec): Result<Decoder, Refusal> =>
   });
 
 /**
- * Creates a decoder for records in Confluent's framing. Each record has the number of its schema, and the position of its message
- * in the schema.
+ * Creates a Protobuf decoder for records in Confluent's wire format. Each record has the registry id of its schema, and
+ * the position of its message type in the schema.
  */
 export const makeFramedProtoDecoder = (
   texts: ReadonlyMap<number, string>,
@@ -93,7 +93,7 @@ interface ProtoSchema {
   readonly bytes: number;
 }
 
-/** Parses a schema. @throws SchemaError or RangeError when it is invalid. */
+/** Parses a Protobuf schema. @throws SchemaError or RangeError when it is invalid. */
 function load(text: string): ProtoSchema {
   const parsed = readSchema(text, parseProto);
   const registry = resolveProto(parsed);
@@ -104,7 +104,7 @@ function load(text: string): ProtoSchema {
   return { registry, messages, viewer: new MessageViewer(registry), bytes };
 }
 
-/** Creates a decoder from a function that prepares its schemas, and converts exceptions to refusals and reasons. */
+/** Creates a Protobuf decoder from a function that prepares its schemas. Schema errors become refusals; decoding errors become texts. */
 function decoderOf(
   prepare: () => { readonly bytes: number; readonly read: (bytes: Uint8Array) => Fields },
 ): Result<Decoder, Refusal> {
@@ -130,7 +130,7 @@ function decoderOf(
   }
 }
 
-/** All messages of a file. Nested messages follow the message that contains them. */
+/** All message types of a `.proto` file. Nested messages follow the message that contains them. */
 const withNested = (messages: readonly DescMessage[]): DescMessage[] =>
   messages.flatMap((message) => [message, ...withNested(message.nestedMessages)]);
 
@@ -163,7 +163,7 @@ function choose(messages: readonly DescMessage[], name: string | undefined): Des
   return found;
 }
 
-/** Maps each alternative name to the field name in the file. */
+/** Maps each alternative JSON name of a field to the field's name in the `.proto` file. */
 function renamesOf(type: DescMessage, aliases: ProtoSpec["aliases"]): ReadonlyMap<string, string> {
   const renames = new Map<string, string>();
   for (const [name, others] of Object.entries(aliases)) {
@@ -184,7 +184,7 @@ function jsonOf(bytes: Uint8Array, renames: ReadonlyMap<string, string>): JsonVa
   const renamed: Record<string, Json> = {};
   for (const [key, item] of Object.entries(value)) {
     const name = renames.get(key) ?? key;
-    // If the JSON has the field under its own name, alternative names are ignored.
+    // If a JSON record has the Protobuf field under its own name, the field's alternative names are ignored.
     if (name !== key && Object.hasOwn(value, name)) continue;
     setField(renamed, name, item);
   }

@@ -2,7 +2,7 @@
 // already JSON text, into a JSON body.
 
 /**
- * Parses a schema as it is or, if that fails, without the additional quoting.
+ * Parses a schema as it is or, if that fails, after removing one level of JSON quoting.
  * @throws the error for the original text.
  */
 export function readSchema<Schema>(text: string, read: (text: string) => Schema): Schema {
@@ -27,7 +27,7 @@ function unquoted(text: string): string | undefined {
   const isWhole = trimmed.length > 1 && trimmed.startsWith('"') && trimmed.endsWith('"');
   const inner = isWhole ? trimmed.slice(1, -1) : trimmed;
   try {
-    // The text may contain line breaks that were added after the quoting.
+    // A quoted schema may contain raw line breaks that were added after the quoting: escape them, so that it is a valid JSON string.
     const escaped = inner.replace(/[\n\r\t]/g, (character) => ESCAPES[character] ?? "");
     const read: unknown = JSON.parse(`"${escaped}"`);
     return typeof read === "string" && read !== text ? read : undefined;

@@ -4,7 +4,7 @@ import { DecodeError } from "./decoder.ts";
 
 const broken = (): DecodeError => new DecodeError("A block is not Snappy");
 
-/** Decompresses a block. @param bytesMax Maximum size of the output. */
+/** Decompresses a Snappy block. @param bytesMax Maximum size of the output. */
 export function unsnap(source: Uint8Array, bytesMax: number): Uint8Array {
   let at = 0;
   const byte = (): number => {
@@ -42,7 +42,7 @@ export function unsnap(source: Uint8Array, bytesMax: number): Uint8Array {
     const size = kind === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
     const back = kind === 1 ? ((tag >> 5) << 8) | byte() : little(kind === 2 ? 2 : 4);
     if (back === 0 || back > end || end + size > length) throw broken();
-    // The source of a copy may overlap its target, so copy byte by byte.
+    // A Snappy back-reference may overlap the bytes that it produces, so copy byte by byte.
     for (let i = 0; i < size; i++, end++) target[end] = target[end - back] as number;
   }
   if (end !== length) throw broken();

@@ -1,4 +1,4 @@
-// Compares retention across many partitions with a simple list of all chunks.
+// Compares retention across many partitions with a simple model: a list of all produced batches (chunks).
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -14,7 +14,7 @@ interface Chunk {
   readonly appendedMs: number;
 }
 
-/** The expected first readable offset of a partition. */
+/** The expected first readable offset of a partition after retention. */
 function floorOf(
   chunks: readonly Chunk[],
   endOffset: number,
@@ -35,7 +35,7 @@ const act = fc.record({
   size: fc.constantFrom(1, 50, 3000, 9000),
   count: fc.integer({ min: 1, max: 4 }),
   pauseMs: fc.constantFrom(0, 5, 1000),
-  /** Sometimes run retention between two produce requests, so that it deletes only a part of a file. */
+  /** Sometimes run retention between two produce requests, so that it deletes only part of a segment's records. */
   pass: fc.option(fc.record({ ageMs: fc.nat(9000), bytesMax: fc.nat(30_000) }), { freq: 12 }),
 });
 

@@ -1,4 +1,4 @@
-// Compares the ring buffer of rocket topics with arrays of records. After any operations, the ring must contain the newest
+// Compares the ring buffer of in-memory ("rocket") topics with arrays of records. After any operations, the ring must contain the newest
 // records completely and stay within its memory limit.
 
 import { expect, test } from "bun:test";
@@ -55,7 +55,7 @@ const FIRST_OFFSET = 65_536;
 
 const decoder = new TextDecoder();
 
-/** Reads all records of a partition from `offset` on, in pages. */
+/** Reads all records of a partition from the ring buffer, from `offset` on, in pages. */
 function readAll(ring: RocketRing, records: RocketPartition, offset: number, page: number) {
   const found: TwinRecord[] = [];
   const cursor = new RecordCursor();
@@ -144,7 +144,7 @@ test("the ring contains the newest records and stays within its memory limit", (
             ring.dropToBytes(records, step.bytes);
             const count = records.nextOffset - records.startOffset;
             expect(records.storedBytes <= step.bytes || count === 1).toBe(true);
-            // The newest record is never removed.
+            // The ring buffer never evicts its newest record.
             expect(count === 0).toBe(wasEmpty);
           } else {
             ring.forget(step.partition);

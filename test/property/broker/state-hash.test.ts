@@ -1,4 +1,4 @@
-// The hash of the state describes one moment, even if it is computed in steps between which the state changes.
+// Tests that the hash of a node's state describes one moment, even if the state changes between the steps of its computation.
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
@@ -51,7 +51,7 @@ test("a hash that is computed in steps describes the state at its start", () => 
     }
 
     expect({ seed, appliedIndex, hash: found }).toEqual({ seed, ...wanted });
-    // Computing the hash must leave no iterator over the keys open.
+    // Computing the state hash must leave no iterator over the key-value store open.
     expect(node.replica.kv.walks.size).toBe(0);
     expect(node.restarted(OPTIONS).broker.stateHash().hash).toBe(node.broker.stateHash().hash);
   }

@@ -9,7 +9,7 @@ import { WIRE_TARGETS } from "../../support/fuzz/peer-parsers.ts";
 import { TEXT_TARGETS } from "../../support/fuzz/text-parsers.ts";
 
 const { PARSER_CASES = "1500", PARSER_SEED = "1" } = process.env;
-/** Allowed memory growth. Inputs are below 200 KB, but uncollected garbage counts, too. */
+/** Allowed memory growth while fuzzing the parsers. Inputs are below 200 KB, but uncollected garbage counts, too. */
 const GROWTH_MIB_MAX = 600;
 
 test.each([

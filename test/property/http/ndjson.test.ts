@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { splitLines } from "../../../src/http/ndjson.ts";
 
-/** A simple implementation of the documented rules. Each character of the string is one byte. */
+/** A simple implementation of the documented rules for splitting NDJSON. Each character of `body` is one byte. */
 function simpleLines(body: string): string[] {
   const parts = body.split("\n");
   return parts.flatMap((part, i) => {

@@ -1,4 +1,4 @@
-// Compares the fast parser of produce queries with the schema.
+// Compares the fast parser of a produce request's query string with validation by the route's schema.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

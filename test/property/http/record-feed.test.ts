@@ -1,4 +1,4 @@
-// Queries over many partitions: records in memory and on the disk, small and large ones, from any offsets on.
+// Tests queries over many partitions: records in memory and on disk, small and large records, and any start offsets.
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
@@ -23,7 +23,7 @@ test(`all records of many partitions come in the order of their times (SEED=${SE
   await post("/broker/topics", { name: "t", partitions: PARTITIONS });
   const written: number[] = Array(PARTITIONS).fill(0);
   for (let batch = 0; batch < 80; batch++) {
-    // Some partitions get nothing for a while, and some records are larger than what is read ahead.
+    // Some partitions get no records for a while, and some records are larger than a query's read-ahead.
     const span = 1 + prng.below(PARTITIONS);
     const produce = Array.from({ length: 1 + prng.below(400) }, () => {
       const partition = prng.below(span);

@@ -1,4 +1,4 @@
-// Compares the writer of record JSON with JSON.stringify.
+// Compares the encoder that writes records as JSON with JSON.stringify.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -61,7 +61,7 @@ test("text and base64 values are those of a simple JSON writer", () => {
           writer.view(),
         );
         expect(JSON.parse(text)).toEqual(expected);
-        // The order of the fields must be the same, too.
+        // The encoded record's JSON fields must be in the expected order, too.
         expect(Object.keys(JSON.parse(text)[0])).toEqual(Object.keys(expected[0] ?? {}));
       },
     ),

@@ -1,5 +1,5 @@
-// Compares keys and values with a simple model after random puts, deletions and background work, applied from entries or
-// loaded from state files.
+// Compares the key-value store with a simple model after random puts, deletions and background work. The store is either built
+// by applying log entries or loaded from state files.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -14,7 +14,7 @@ import { TopicsState } from "../../../src/topics/mod.ts";
 import { DerivedLog } from "../../support/log/derived-log.ts";
 import type { EntryParts } from "../../support/log/segment-builder.ts";
 
-/** A file size that is large enough for all steps of a test. */
+/** A log file size that is large enough for all operations of one test run. */
 const FILE_BYTES = 1 << 20;
 
 interface Step {
@@ -35,7 +35,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   isLast: fc.nat({ max: 9 }).map((draw) => draw === 0),
 });
 
-/** The expected state of a key. */
+/** The expected state of a key in the key-value store. */
 interface TwinKey {
   cas: number;
   value: Uint8Array | undefined;
@@ -43,14 +43,14 @@ interface TwinKey {
   hasExpired: boolean;
 }
 
-/** A simple model of the keys, which also creates the log entries of a leader. */
+/** A simple model of the key-value store, which also creates the log entries that a leader would write. */
 class Twin {
   readonly keys = [new Map<string, TwinKey>(), new Map<string, TwinKey>()];
   readonly floors = [0, 0];
   readonly #made = new Set<number>();
   #nowMs = 1000;
   #number = 0;
-  /** Remaining space for values in the files. */
+  /** Bytes that are still available for values in the test's log files. */
   #room = FILE_BYTES / 2;
 
   /** The log entry for a random operation; undefined if the operation has no effect. */
@@ -75,7 +75,7 @@ class Twin {
         timestampMs,
         commands: (writer) => {
           if (isNew) {
-            // This model may create namespaces in any order of their ids.
+            // Unlike a real leader's, this model's key-value namespaces may be created in any order of their ids.
             const name = `ns-${namespace}`;
             putCommand(writer, { kind: "namespaceCreated", namespaceId: namespace, name });
           }
@@ -147,7 +147,7 @@ function expectTwin(state: KvState, twin: Twin): void {
   }
 }
 
-/** Loads the state from files, as after a restart. */
+/** Loads the key-value store from state files, as after a restart. */
 function loaded({ files, names }: DerivedLog): KvState {
   const state = new KvState();
   for (const name of names) {

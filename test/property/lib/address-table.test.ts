@@ -1,4 +1,4 @@
-// Compares the address table with a map of sets after random insertions and deletions.
+// Compares `AddressTable`, a hash table in typed arrays, with a map of sets after random insertions and deletions.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -6,7 +6,7 @@ import { AddressTable } from "../../../src/lib/address-table.ts";
 
 type Act = { readonly kind: "insert" | "remove"; readonly hash: number };
 
-/** Runs operations on the address table and on the model. Addresses are numbered in the order of insertion. */
+/** Runs operations on the hash table (`AddressTable`) and on its model. The stored addresses are numbered in insertion order. */
 function runBoth(acts: readonly Act[]): void {
   const table = new AddressTable();
   const twin = new Map<number, Set<number>>();
@@ -39,7 +39,7 @@ function runBoth(acts: readonly Act[]): void {
   expect(table.size).toBe(size);
 }
 
-// Few hashes, many with the same low bits, cause long chains and searches across deleted slots.
+// Use few distinct hashes, many with the same low bits, to cause long probe chains and searches across deleted slots.
 const hash = fc.oneof(
   fc.nat({ max: 8 }),
   fc.nat({ max: 30 }).map((high) => high * 64),
@@ -70,7 +70,7 @@ test("finds every address while the table grows, and after most are deleted", ()
     for (const old of [0, i >> 1, i - 1, i]) if (old >= 0) expect(isThere(old)).toBe(true);
   }
   for (let i = 0; i < 19_000; i++) table.remove(hashOf(i), i);
-  // Continuous insertions and deletions must neither lose addresses nor fill the table with deleted slots.
+  // Continuous insertions and deletions must neither lose stored addresses nor fill the hash table with deleted slots.
   for (let i = 20_000; i < 120_000; i++) {
     table.insert(hashOf(i), i);
     table.remove(hashOf(i - 1000), i - 1000);

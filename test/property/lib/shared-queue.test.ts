@@ -1,5 +1,5 @@
-// Sends frames of random sizes through small queues: all arrive, whole and in order, and nobody waits for a wake-up that does
-// not come.
+// Sends frames of random sizes through small shared-memory queues. All frames must arrive whole and in order, and neither the
+// reader nor the writer may miss a wake-up.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -56,7 +56,7 @@ test("every frame arrives whole and in order, whatever its size", () => {
         else reader.drain(5);
       }
       writer.publish();
-      // From here on, the reader and the writer act only when the other one wakes them.
+      // From here on, the queue's reader and writer each act only when the other side wakes them.
       let isReading = true;
       while (isReading || isReaderWoken || isWriterWoken) {
         if (isWriterWoken) {

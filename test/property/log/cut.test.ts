@@ -25,13 +25,13 @@ import { SimCrash, SimDisk } from "../../support/sim/disk.ts";
 const LIMITS = { segmentBytes: 1 << 16, reserveBytes: 0, slabBytes: 1 << 13, tailBytes: 1 << 14 };
 const randomId = (): string => CLUSTER_ID;
 
-/** A log entry in the model. */
+/** A log entry in the test's model of a follower's log. */
 interface Item {
   readonly bytes: Uint8Array;
   readonly chain: ChainEnd;
 }
 
-/** A follower's log and the list of its entries. */
+/** A follower's real log, and a plain list of its entries as the model. */
 class World {
   readonly prng: Prng;
   disk: SimDisk;
@@ -205,7 +205,7 @@ class World {
     expect(isDone).toBe(true);
   }
 
-  /** Reads committed records. Entry 1 has offset 0, and so on. */
+  /** Reads committed records from the log. The record of log entry 1 has offset 0, and so on. */
   consume(): void {
     if (this.commitIndex === 0) return;
     const offset = this.prng.below(this.commitIndex);
@@ -218,7 +218,7 @@ class World {
       maxBytes: 10_000,
     });
     if (found instanceof Promise) {
-      // A power failure may prevent the reply.
+      // A simulated power failure may prevent the read from completing.
       found.catch(() => undefined);
       return;
     }

@@ -1,5 +1,5 @@
-// Compares the sparse index, in memory and in its file, with a list of all chunks. A position from the index may be before
-// the wanted chunk, but never after it.
+// Compares a segment's sparse offset index, in memory and in its file, with a list of all chunks (batches of records). A
+// position from the index may be before the wanted chunk, but never after it.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -30,7 +30,7 @@ interface Act {
   readonly gapBytes: number;
 }
 
-/** Creates an index and the list of its chunks. Partitions start at any offset, like in a later segment. */
+/** Creates a segment's offset index and the list of its record batches. Partitions start at any offset, as in a later segment. */
 function build(acts: readonly Act[]): { readonly index: GrowingIndex; readonly chunks: Chunk[] } {
   const index = new GrowingIndex();
   const chunks: Chunk[] = [];
@@ -79,9 +79,9 @@ function check(index: SegmentIndex, chunks: readonly Chunk[], key: number, offse
   expect(at?.baseOffset).toBe(point?.baseOffset as number);
   const before = own.filter((chunk) => chunk.position < (point?.position ?? 0));
   expect(point?.bytesBefore).toBe(before.reduce((sum, { bytes }) => sum + bytes, 0));
-  // The position must not be after the wanted offset, unless the offset is before the first chunk.
+  // The point found in the offset index must not be after the wanted offset, unless that offset is before the first record batch.
   expect((point?.baseOffset ?? 0) <= Math.max(offset, first?.baseOffset ?? 0)).toBe(true);
-  // The indexed position must precede the wanted chunk by less than the distance between index points.
+  // The indexed position must precede the wanted record batch by less than the distance between index points.
   const wanted = own.findLast((chunk) => chunk.baseOffset <= offset) ?? first;
   const walked = own.filter(
     (chunk) => chunk.position > (point?.position ?? 0) && chunk.position <= (wanted?.position ?? 0),

@@ -55,7 +55,7 @@ interface TwinTopic {
   readonly partitions: { readonly records: Uint8Array[]; floor: number }[];
 }
 
-/** Runs the node until it has reclaimed all space. */
+/** Runs the simulated node until it has reclaimed all disk space of deleted records. */
 function reclaim(node: SimNode): void {
   node.broker.compact();
   for (let i = 0; i < 60; i++) {
@@ -157,7 +157,7 @@ describe("what is alive", () => {
           node.rest();
           node = node.restarted({ limits: SMALL });
           check();
-          // The directory must not contain unused files.
+          // The data directory must not contain files that the node no longer uses.
           const known = node.replica.log.segments.all().map(({ sequence }) => sequence);
           const kinds = ["archive", "index"] as const;
           const names_ = node.disk.files.list();

@@ -1,5 +1,5 @@
-// Compares state files with applying every entry: however the log is divided into segments and the deltas are merged,
-// loading the files must return the same state.
+// Compares loading state files (snapshots and per-segment deltas) with applying every log entry. However the log is divided into
+// segments and the deltas are merged, both must give the same state.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -157,7 +157,7 @@ class Leader {
                 fingerprintHigh: 1,
                 detail: new Uint8Array(0),
               },
-              // Use each key only once, because duplicates do not matter for state files.
+              // Use each idempotency key only once, because duplicates do not matter for state files.
               encodeText(`${KEYS[step.pick % KEYS.length]}${this.#keys}`),
             ),
         };

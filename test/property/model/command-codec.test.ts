@@ -1,4 +1,4 @@
-// Encoding of commands: decoding returns the encoded values, and random bytes never cause an exception or a read beyond
+// Encoding of log commands: decoding returns the encoded values, and random bytes never cause an exception or a read beyond
 // the end.
 
 import { expect, test } from "bun:test";
@@ -162,7 +162,7 @@ test("commits, keys and chunks are decoded in place as they were encoded", () =>
 
 test("any bytes are decoded within their bounds and without an exception", () => {
   const outcome = newRemembered();
-  // With small lengths and known command kinds, the decoder gets further into the random bytes.
+  // With small lengths and known command kinds, the command decoder gets further into the random bytes.
   const likely = fc
     .array(fc.tuple(fc.constantFrom(...Object.values(COMMAND), 99), fc.nat({ max: 60 })))
     .map((heads) =>

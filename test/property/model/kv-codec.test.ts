@@ -1,4 +1,4 @@
-// Encoding of key changes: decoding returns the encoded values, and random bytes are read within their bounds or refused.
+// Encoding of key-value changes: decoding returns the encoded values, and random bytes are read within their bounds or refused.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-// Frames between nodes: whatever is sent in pieces of any size, the receiver gets the same messages or an error.
+// Tests the framing of messages between nodes: however the bytes are split, the receiver gets the sent messages or an error.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -20,13 +20,13 @@ const messages = fc.array(
       { weight: 1, arbitrary: fc.integer({ min: 500_000, max: 900_000 }) },
     ),
     cut: fc.double({ min: 0, max: 1, noNaN: true }),
-    /** Number of bytes that the kernel accepts before the next message is sent. */
+    /** Number of bytes that the simulated socket accepts before the next message is sent. */
     room: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 700_000 })),
   }),
   { maxLength: 12 },
 );
 
-/** Creates a message whose bytes depend on its number. */
+/** Creates a test message whose bytes depend on its number `index`. */
 function messageOf(index: number, bytes: number): Uint8Array {
   const message = new Uint8Array(bytes);
   for (let at = 0; at < bytes; at += 101) message[at] = index + at;
@@ -51,7 +51,7 @@ test("messages arrive once, unchanged and in order per priority", () => {
         };
         const sent: Record<Priority, Uint8Array[]> = { urgent: [], bulk: [] };
         for (const [i, { priority, bytes: drawn, cut, room: more }] of plan.entries()) {
-          // Only bulk messages may be empty: the test could not tell an empty urgent message from an empty bulk one.
+          // Only messages of bulk priority may be empty: the test could not tell an empty urgent message from an empty bulk message.
           const bytes = priority === "urgent" ? Math.max(1, drawn) : drawn;
           const message = messageOf(i, bytes);
           const middle = Math.floor(cut * bytes);
@@ -71,7 +71,7 @@ test("messages arrive once, unchanged and in order per priority", () => {
         let at = 0;
         for (let i = 0; at < bytes.length; i++) {
           const size = chunks.length === 0 ? 65_536 : chunks[i % chunks.length]!;
-          // Use small chunks only for the first bytes, because a million of them take too long.
+          // Deliver only the first bytes of the stream in small pieces, because a million small pieces take too long.
           const end = Math.min(bytes.length, at + (i < 200 ? size : 500_000));
           expect(reader.receive(bytes.subarray(at, end), received)).toBeUndefined();
           at = end;

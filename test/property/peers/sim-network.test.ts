@@ -20,7 +20,7 @@ class NetworkWorld {
   readonly nodes = new Map<string, Transport>();
   messages = 0;
   disconnects = 0;
-  /** By `from to`: messages that were sent on the current connection and not delivered yet. */
+  /** Messages that were sent on the current connection and not delivered yet, keyed by `"<sender> <receiver>"`. */
   readonly #owed = new Map<string, { readonly urgent: number[]; readonly bulk: number[] }>();
   #sent = 0;
 
@@ -139,7 +139,7 @@ test("a seed always has the same events", () => {
   expect(live(7).trace).not.toEqual(live(8).trace);
 });
 
-/** Two connected nodes and their network. */
+/** Creates a simulated network with two connected nodes. */
 function connectedPair(): {
   network: SimNetwork;
   one: Transport;

@@ -1,4 +1,5 @@
-// SQLite opens the databases that are built page by page, finds no fault in them, and returns the records that went in.
+// Tests the SQLite database images that Ayder builds page by page: SQLite opens them, finds no corruption, and returns the
+// original records.
 
 import { expect, test } from "bun:test";
 import { DatabaseSync } from "node:sqlite";
@@ -8,7 +9,7 @@ import { DatabaseImage } from "../../../src/queries/child/database-image.ts";
 
 const encoder = new TextEncoder();
 
-/** Texts, bytes, zero bytes in texts, and values around the sizes at which a row needs more pages. */
+/** Record contents: texts, bytes, texts with zero bytes, and values around the sizes at which an SQLite row needs more pages. */
 const content = fc.oneof(
   fc.string().map((text) => encoder.encode(text)),
   fc.uint8Array({ maxLength: 300 }),

@@ -45,7 +45,7 @@ test(`queries and joins give the same answers as SQL (SEED=${SEED})`, async () =
     });
   }
 
-  /** A random condition, for a query and in SQL. */
+  /** Creates a random filter condition in two forms: for the JSON query API and in SQL. */
   const condition = () => {
     const op = pick(Object.keys(OPERATORS) as (keyof typeof OPERATORS)[]);
     if (random.chance(0.5)) {

@@ -1,4 +1,4 @@
-// Compares the computation of majorities and votes with simple implementations.
+// Compares Raft's computation of quorums and vote results with simple implementations.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -6,7 +6,7 @@ import { majorityIndex, voteOutcome } from "../../../src/raft/configuration.ts";
 import type { Configuration } from "../../../src/raft/mod.ts";
 import { NOBODY } from "../../raft/driver.ts";
 
-/** The highest index that more than half of the voters have, found by trying all. */
+/** The highest log index that more than half of the voters have, found by brute force. */
 function slowly(matchIndexes: readonly number[]): number {
   let best = 0;
   for (const index of matchIndexes) {

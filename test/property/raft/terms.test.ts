@@ -1,4 +1,4 @@
-// Compares the compressed list of terms with a plain one.
+// Compares the compressed list of the Raft log's terms with a plain array.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -31,7 +31,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   },
 );
 
-/** The term of each index; unknown below `first`. */
+/** The model: a plain array with the Raft term of each log index. Terms below index `first` are unknown. */
 class Plain {
   first = 0;
   terms: number[] = [0];

@@ -1,4 +1,4 @@
-// Builds entries with the batcher, and checks that decoding them returns the added records and commands.
+// Builds log entries with the batcher, and checks that decoding them returns the added records and commands.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -219,7 +219,7 @@ test("a request is always one entry, and small requests share entries of up to o
 
 test("no write is larger than a new segment, even after a request that fills one", () => {
   let index = 0;
-  // Not a multiple of the page size, so that the memory of a large request is larger than the largest write.
+  // A write size limit that is not a multiple of the page size, so that a large request's buffer is larger than the largest write.
   const writeBytesMax = 100_001;
   const batcher = new Batcher({
     now: () => 1,

@@ -1,4 +1,4 @@
-// The timestamps of entries with inaccurate clocks: they never go back, and run at most a tenth faster or slower.
+// Tests the timestamps of log entries under inaccurate clocks: they never go back, and run at most a tenth faster or slower.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

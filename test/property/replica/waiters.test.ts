@@ -1,4 +1,4 @@
-// Compares the ring of waiting requests with a list: each request is completed once, in order, when its entry is applied.
+// Compares the ring buffer of pending requests with a list: each request completes once, in order, when its log entry is applied.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

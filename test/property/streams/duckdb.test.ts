@@ -1,4 +1,4 @@
-// Compares queries and joins over random records with the same in SQL, which DuckDB runs.
+// Compares queries and joins over random records with equivalent SQL statements that DuckDB runs.
 
 import { afterAll, expect, test } from "bun:test";
 import { DuckDBInstance } from "@duckdb/node-api";

@@ -1,4 +1,4 @@
-// Compares the decoders with two independent implementations each: random schemas and values, and random bytes.
+// Compares the Avro and Protobuf decoders with two independent implementations each: random schemas and values, and random bytes.
 
 import { expect, test } from "bun:test";
 // The main file of avro-js needs a package that it does not declare.
@@ -13,13 +13,13 @@ const RUNS = 1500;
 
 interface Typed {
   readonly schema: unknown;
-  /** A value in the format of avsc and avro-js. */
+  /** Generates a value in the form that the Avro libraries avsc and avro-js use. */
   readonly value: fc.Arbitrary<unknown>;
 }
 
 let names = 0;
 const typed = (schema: unknown, value: fc.Arbitrary<unknown>): Typed => ({ schema, value });
-// JSON has no negative zero.
+// Generates finite doubles. Adding 0 turns negative zero, which does not survive JSON, into zero.
 const real = fc.double({ noNaN: true, noDefaultInfinity: true }).map((n) => n + 0);
 /** Numbers with up to six significant digits, which survive the conversion to a 32-bit float. */
 const small = fc
@@ -110,7 +110,7 @@ const labelOf = (schema: unknown): string => {
   return namespace === undefined ? name : `${namespace}.${name}`;
 };
 
-/** A value as the decoder of this project returns it. */
+/** Converts an Avro value to the form in which Ayder's decoder returns it. */
 function shown(schema: unknown, value: unknown): unknown {
   if (Array.isArray(schema)) {
     if (value === null) return null;
@@ -372,7 +372,7 @@ const asTexts = (value: unknown): unknown =>
       : typeof value === "object" && value !== null
         ? Object.fromEntries(Object.entries(value).map(([key, item]) => [key, asTexts(item)]))
         : value;
-/** Integers as the decoder of this project returns them. */
+/** Converts integers to the form in which Ayder's Protobuf decoder returns them. */
 const narrow = (value: unknown): unknown =>
   typeof value === "bigint" && value >= -(2n ** 53n) + 1n && value <= 2n ** 53n - 1n
     ? Number(value)

@@ -37,7 +37,7 @@ test("groups, windows and aggregates are the same", () => {
       const seen = aggregates.map(({ key: _, ...row }) => row);
       expect(seen.length).toBe(twin.rows.length);
       for (const [i, row] of twin.rows.entries()) {
-        // The simple implementation returns NaN for a mix of bigints and decimals, which it cannot compute.
+        // The reference implementation returns NaN for a mix of bigints and decimals, which it cannot compute.
         if (Number.isNaN(row["sum_a"])) row["sum_a"] = seen[i]?.["sum_a"];
         if (Number.isNaN(row["avg_a"])) row["avg_a"] = seen[i]?.["avg_a"];
         // A minimum or maximum can be a numeric string, such as "1.0", which the reference implementation returns as a number.

@@ -1,4 +1,4 @@
-// Compares the committed offsets of groups with a map.
+// Compares the store of consumer groups' committed offsets with a plain map as its model.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

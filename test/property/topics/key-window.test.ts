@@ -1,4 +1,4 @@
-// Compares the window of idempotency keys with a list.
+// Compares the deduplication window of idempotency keys with a plain list as its model.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -132,7 +132,7 @@ test("contains the same as a list", () => {
 });
 
 test("works with many pages, and releases unused ones", () => {
-  // 770 keys of 300 bytes fill a page.
+  // 770 idempotency keys of 300 bytes fill one memory page of the deduplication window.
   const acts: Act[] = [];
   for (let i = 0; i < 6000; i++) {
     acts.push({ kind: "add", key: `k${i}`, topicId: 1, partition: 0, step: 1 });

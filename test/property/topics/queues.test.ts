@@ -1,5 +1,5 @@
-// Work queues, as the log defines them: a random leader hands out and settles messages. The queues must agree with a simple
-// model, and loading deltas and merged bases must return the same queues as applying every entry.
+// Tests the work queue state that is derived from the log: a random leader leases and settles messages. The queues must agree
+// with a simple model. Loading state files (deltas and merged snapshots) must give the same queues as applying every log entry.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -110,7 +110,7 @@ class Leader {
   }
 }
 
-/** The complete state of all queues, for a comparison. */
+/** The complete state of all work queues as plain data, so that two states can be compared. */
 function summaryOf(state: TopicsState): unknown {
   const sum = new PrintSum();
   state.queues.addTo(sum);
@@ -139,7 +139,7 @@ test("deltas and merged bases have the same queues as the log", () => {
         const log = new DerivedLog();
         const applied = new TopicsState(TUNING);
         const applier = new Applier(applied, new KvState(), 0);
-        // The leader knows the state after each entry; the log applies its entries at the end of a segment.
+        // The leader's state, which is updated after each log entry. The test's log applies its entries only at the end of a segment.
         const present = new TopicsState(TUNING);
         const leader = new Leader(present);
         for (const step of steps) {

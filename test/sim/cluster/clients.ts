@@ -1,5 +1,6 @@
-// Clients of a cluster. Each runs one request at a time on any node, follows redirects, repeats requests that certainly
-// had no effect, and repeats requests with an unknown outcome only if they have an idempotency key. The ledger checks
+// The clients of a simulated cluster. Each runs one request at a time on any node, follows redirects, repeats requests that certainly
+// had no effect, and repeats requests with an unknown outcome only if they have an idempotency key. A model of the
+// committed log (the ledger) checks
 // every reply at once, and all replies form a history that is checked at the end.
 
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -21,9 +22,9 @@ import type { ClusterWorld } from "./world.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 const TOPIC_NAMES = ["orders", "events", "logs"];
 const GROUPS = ["g1", "billing"];
-/** Consumer groups that clients also delete. Their offsets are not predicted, but must be the same on all nodes. */
+/** Consumer groups that simulated clients also delete. Their offsets are not predicted, but must be the same on all nodes. */
 const VISITORS = ["v1", "v2"];
-/** A request to create a topic without retention, which is valid for a topic with any rule. */
+/** Retention settings that specify no rule. A request to create a topic with them is valid whatever rule the topic already has. */
 const NO_RULES = { ttlMs: undefined, maxBytes: undefined };
 /** Errors after which a request certainly had no effect, so that it can be sent to another node. */
 const ELSEWHERE: readonly ErrorCode[] = [
@@ -49,7 +50,7 @@ export type Outcome =
   | { readonly kind: "refused"; readonly code: ErrorCode }
   | { readonly kind: "unknown" };
 
-/** A request of a client, repeated until it succeeds or the client gives up. */
+/** A request of a simulated client, which is retried until it succeeds or the client gives up. */
 export interface Call {
   readonly what: string;
   /** Sequence number of the simulation event in which the client began the request. */
@@ -57,13 +58,13 @@ export interface Call {
   giveUpMs: number;
   /** Whether the request may be repeated if its outcome is unknown. */
   readonly isRepeatable: boolean;
-  /** Sends the request once. The reply arrives through `answered` or `refusedBy`, or never. */
+  /** Sends one attempt of a client's request. The reply arrives through `answered` or `refusedBy`, or never. */
   readonly send: (node: ClusterNode, attempt: number, call: Call) => void;
   readonly end: (outcome: Outcome, call: Call) => void;
   attempts: number;
-  /** Whether an earlier attempt may have had an effect. */
+  /** Whether an earlier attempt of this request may have taken effect. */
   isUncertain: boolean;
-  /** The node of the current attempt, and how often that node had started; undefined between two attempts. */
+  /** The node that got the request's current attempt, and how often that node had started; undefined between two attempts. */
   at: { readonly node: ClusterNode; readonly startNumber: number } | undefined;
 }
 
@@ -78,7 +79,7 @@ export interface Client {
 
 export class Clients {
   readonly produces: Produce[] = [];
-  /** Reads and commits with their results. `produces` contains the produce requests. */
+  /** The clients' reads and offset commits with their results, for the linearizability check. Produce requests are in `produces`. */
   readonly seen: Operation[] = [];
   /** Attempts of produce requests. The position in this list is the attempt's request id (`waiter`). */
   readonly #waiters: {
@@ -89,7 +90,7 @@ export class Clients {
     readonly node: ClusterNode;
     readonly generation: number;
     readonly startNumber: number;
-    /** Whether the request was already stored when this attempt was sent. */
+    /** Whether the produce request was already stored when this attempt was sent. */
     readonly wasStored: boolean;
     isOver: boolean;
   }[] = [];
@@ -99,7 +100,7 @@ export class Clients {
   readonly keys: KeyCalls;
   readonly #rockets: RocketCalls;
   readonly queues: QueueCalls;
-  /** Whether clients start no new requests. */
+  /** Whether the simulated clients have stopped starting new requests. */
   isClosing = false;
   acknowledged = 0;
 
@@ -126,7 +127,7 @@ export class Clients {
     return this.#clients.reduce((next, client) => Math.min(next, client.nextMs), NEVER);
   }
 
-  /** Whether no request is in progress. */
+  /** Whether no simulated client has a request in progress. */
   get isIdle(): boolean {
     return this.#clients.every(({ call }) => call === undefined);
   }
@@ -135,7 +136,7 @@ export class Clients {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Lets the next client that is due take its step. */
+  /** Finds a simulated client whose next step is due, and runs that step. */
   act(): void {
     const { now } = this.#world;
     const client = this.#clients.find(({ nextMs }) => nextMs <= now);
@@ -154,7 +155,7 @@ export class Clients {
     }
   }
 
-  /** Makes all clients give up soon and then send produce requests. */
+  /** Makes all simulated clients give up their current requests soon and send new ones. */
   hurry(): void {
     const soonMs = this.#world.now + HURRY_MS;
     for (const client of this.#clients) {
@@ -226,14 +227,14 @@ export class Clients {
     return client.call === call && call.at !== undefined && call.attempts === attempt;
   }
 
-  /** Handles a successful reply. */
+  /** Handles a node's success reply to a simulated client's request. */
   answered(client: Client, call: Call, attempt: number, node: ClusterNode): void {
     if (!this.#isAwaited(client, call, attempt)) return;
     client.target = node;
     this.#end(client, { kind: "ok" });
   }
 
-  /** Handles an error reply. */
+  /** Handles a node's error reply to a simulated client's request. */
   refusedBy(client: Client, call: Call, attempt: number, refusal: Refusal): void {
     const { trace } = this.#world;
     trace.event("refused", `c${client.id} ${call.what}: ${refusal.code}`);
@@ -291,7 +292,7 @@ export class Clients {
         }
         this.#world.later(node, answer, (result) => {
           if (!result.ok) return this.refusedBy(client, call, attempt, result.error);
-          // A paused node may carry out a request after the client gave up, so check its reply, too.
+          // A paused node may carry out a request after the client gave up, so check such a late reply, too.
           judge?.(result.value, node, call);
           this.answered(client, call, attempt, node);
         });
@@ -332,7 +333,7 @@ export class Clients {
     else if (act < 80) this.#delete(client, topic);
     else if (act >= 95) this.#visit(client, topic);
     else if (plan.hasRetention) this.#retain(client, topic);
-    // If the random choice started no request, the client tries again shortly.
+    // If the randomly chosen action started no request, the simulated client tries again shortly.
     if (client.call === undefined) client.nextMs = this.#world.now + 1 + this.#prng.below(20);
   }
 
@@ -384,7 +385,7 @@ export class Clients {
           return Promise.resolve(fail({ code: "topic_not_found" }));
         const committing =
           broker && commitOne(broker, { topic: topic.name, group, partition, offset });
-        // An empty reply means that the topic does not exist.
+        // A commit reply without a committed offset means that the topic does not exist.
         return committing?.then((answer) =>
           answer.ok && answer.value.committedOffset === undefined
             ? fail({ code: "topic_not_found" })
@@ -428,7 +429,7 @@ export class Clients {
     });
   }
 
-  /** Reads the committed offset of a group. */
+  /** Starts a client's read of a consumer group's committed offset. */
   #committed(client: Client, topic: LedgerTopic, partition: number, group: string): void {
     client.target = this.#pick(this.#world.nodes);
     this.ask<undefined>(client, {
@@ -591,7 +592,7 @@ export class Clients {
     const count = isBatch ? 1 + this.#prng.below(this.#pick([3, 20])) : 1;
     const bytesMax = Math.max(1, Math.floor(plan.valueBytesMax / count));
     let asked = this.#prng.chance(0.85) ? this.#prng.below(topic.partitions.length) : -1;
-    // In another partition, the same idempotency key creates a new record. Do this only once per key, so that the test knows
+    // In another partition, the same idempotency key creates a new record. Reuse each key like this only once, so that the test knows
     // which request a retry duplicates.
     const isSecond =
       owner !== undefined &&
@@ -723,7 +724,7 @@ export class Clients {
     if (produce.fate !== "stored") produce.returnedAt = this.#world.trace.step;
     produce.fate = "stored";
     produce.said = at;
-    // The node answers committed writes in the turn that applies them.
+    // Check after the current event: a node answers a committed write in the same event loop pass that applies it.
     this.#world.afterwards(node, () => produce.checkStored());
   }
 
@@ -779,7 +780,7 @@ export class Clients {
     produce.isOpen = false;
     if (produce.fate === "stored" || produce.fate === "weak") return;
     produce.returnedAt = this.#world.trace.step;
-    // An earlier attempt with an unknown outcome may still be stored.
+    // An earlier attempt of the produce request may still be stored if its outcome is unknown.
     const isRefused = outcome.kind === "refused" && produce.fate === "open";
     produce.fate = isRefused ? "refused" : "unknown";
     claim(

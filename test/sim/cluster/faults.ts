@@ -1,4 +1,4 @@
-// Decides when and how the power, processes, disks, clocks and the network fail. Faults have their own random number
+// Decides when and how the power, processes, disks, clocks and the network of a simulated cluster fail. Faults have their own random number
 // generator. Faults that destroy synced data affect few enough nodes that the cluster loses nothing.
 
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -23,10 +23,10 @@ const PAUSE_MS_MAX = 3000;
 const PARTITION_MS_MAX = 4000;
 const SLOW_MS_MAX = 4000;
 const FULL_MS_MAX = 5000;
-/** Delay before a directory is copied, and between attempts to restore the copy. */
+/** Longest delay before a simulated fault copies a node's data directory, and between attempts to restore that copy. */
 const COPY_FIRST_MS_MAX = 2000;
 const COPY_MS_MAX = 200;
-/** Faults that this class does not inject at random: the network or the operator does. */
+/** Faults that `ClusterFaults` does not inject at random, because the simulated network or operator causes them. */
 const ELSEWHERE: readonly string[] = ["breaks", "clogs", "members", "copy"];
 
 /** Injects and ends the faults of one cluster simulation. */
@@ -35,7 +35,7 @@ export class ClusterFaults {
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #kinds: (keyof ClusterFaultPlan)[];
-  /** Functions that end current faults, with their times. */
+  /** Functions that end the currently injected faults, each with the time at which it is due. */
   readonly #ends: { readonly atMs: number; readonly end: () => void }[] = [];
   #strikeMs: number;
 
@@ -97,7 +97,7 @@ export class ClusterFaults {
         return;
       case "kill":
         if (node.isUp) world.processDies(node, "anywhere");
-        // The machine may also fail soon afterwards, during the next start.
+        // The simulated machine may also lose power soon afterwards, during the node's next start.
         if (this.#prng.chance(0.3)) node.disk.crashAfterPrimitives(1 + this.#prng.below(15));
         return;
       case "pause":
@@ -167,11 +167,11 @@ export class ClusterFaults {
     const { nodes, members } = this.#world;
     if (node.isLossy || !members.isCalm) return false;
     const { membership } = this.#world.ledger;
-    // A re-synced node may already be a voter, although no membership confirms it yet.
+    // A node that was re-synced after data loss may already be a voter, although no committed membership confirms that yet.
     if (membership?.members.some(({ isReturning }) => isReturning) === true) return false;
     const voters = this.#world.voters();
     if (!voters.includes(node.id)) return true;
-    // A node that does not know the current voters may need more of the old ones than remain.
+    // Allow no data loss while a voter has an outdated membership: it may need more of the old voters than remain.
     const epoch = membership?.epoch ?? 1;
     const isKnown = (one: ClusterNode): boolean => one.isLossy || one.epoch === epoch;
     if (!nodes.filter(({ id }) => voters.includes(id)).every(isKnown)) return false;
@@ -179,7 +179,7 @@ export class ClusterFaults {
     return lossy + 1 <= Math.floor((voters.length - 1) / 2);
   }
 
-  /** Kills a process and copies its directory. Later, the node starts on this copy. */
+  /** Simulated fault: kills a node and copies its data directory. Later, the node restarts on this outdated copy. */
   #copy(): void {
     const world = this.#world;
     if (world.isHealed) return;
@@ -215,7 +215,7 @@ export class ClusterFaults {
     const names = copy.files
       .list()
       .filter((name) => kinds.test(name) && files.size(name) !== undefined);
-    // An old state file may lack the last vote. Restoring only this file is safe if the log contains the same term.
+    // An old Raft state file may lack the node's last vote. Restoring only that file is safe if the log contains the same term.
     const isVoteKnown = readPromises(files).state.term <= (node.durableEnd()?.term ?? 0);
     const name = this.#pick(names.sort());
     if (name === undefined || this.#prng.chance(0.5) || (name === STATE_FILE && !isVoteKnown)) {
@@ -231,8 +231,8 @@ export class ClusterFaults {
   }
 
   /**
-   * Whether every other voter has saved that this node had a longer log than the copy, or another incarnation. Only then
-   * can the cluster detect the old copy.
+   * Whether the cluster can detect that a node restarts on an old copy of its data directory. For that, every other voter must
+   * have saved that the node had a longer log than the copy, or another incarnation.
    */
   #isRemembered(node: ClusterNode, { incarnation, lastIndex }: DirectoryCopy): boolean {
     const voters = this.#world.voters();
@@ -248,7 +248,7 @@ export class ClusterFaults {
       });
   }
 
-  /** Kills a process and deletes one of its files before the next start. */
+  /** Simulated fault: kills a node and deletes one of its files before the next start. */
   #lose(node: ClusterNode): void {
     const world = this.#world;
     if (node.isUp) world.processDies(node, "and loses a file");
@@ -333,7 +333,7 @@ export class ClusterFaults {
     });
   }
 
-  /** The smallest set of voters that can continue; empty if the set of voters is uncertain. */
+  /** Picks a smallest quorum of voters that can keep the cluster available; empty if the set of voters is uncertain. */
   majority(): readonly ClusterNode[] {
     const { ledger, members, nodes } = this.#world;
     const voters = nodes.filter(({ id }) => this.#world.voters().includes(id));
@@ -347,7 +347,7 @@ export class ClusterFaults {
     return sound;
   }
 
-  /** Ends all faults. @param majority If not empty, only these nodes can reach each other. */
+  /** Ends all injected faults. @param majority If not empty, only these nodes can reach each other. */
   heal(majority: readonly ClusterNode[]): void {
     const { nodes, network, now } = this.#world;
     for (const { end } of this.#ends.splice(0)) end();

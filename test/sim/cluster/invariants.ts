@@ -1,4 +1,4 @@
-// Conditions that must hold in the whole cluster after every event. The checks only read and use no random numbers, so
+// Conditions that must hold in the whole simulated cluster after every event. The checks only read and use no random numbers, so
 // that they do not change the simulation.
 
 import { quorumIndex } from "../../../src/raft/configuration.ts";
@@ -6,10 +6,10 @@ import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterWorld } from "./world.ts";
 
-/** The guarantees of Raft and those that depend on them. */
+/** Checks Raft's safety guarantees, and the guarantees that depend on them, in a simulated cluster. */
 export class Invariants {
   readonly #world: ClusterWorld;
-  /** The leader of each term. */
+  /** The id of the leader of each Raft term. */
   readonly #leaders = new Map<number, string>();
   #newestTerm = 0;
 
@@ -52,13 +52,13 @@ export class Invariants {
     );
   }
 
-  /** Checks the invariants of one node after an event. */
+  /** Checks the invariants of one node after a simulation event. */
   look(node: ClusterNode): void {
     claim(!node.servesTooEarly, `${node.id} serves requests before its new log files are open`);
     const { replica } = node;
     if (replica === undefined) return;
     this.#order(node);
-    // A correct leader writes only valid changes of keys.
+    // A correct leader writes only valid changes of the key-value store to the log.
     claim(
       replica.kv.irregularChanges === 0,
       `${node.id} applied a change that breaks the rules of keys`,
@@ -70,7 +70,7 @@ export class Invariants {
     if (node.isLossy) this.#isWhole(node);
   }
 
-  /** Checks that a node uses the newest membership that it has applied, once it is saved. */
+  /** Checks that a node uses the newest Raft membership that it has applied, once that membership is saved on disk. */
   #configured(node: ClusterNode): void {
     const { memberships } = this.#world.ledger;
     const { replica } = node;
@@ -111,7 +111,7 @@ export class Invariants {
       node.heldIndex = Math.max(node.heldIndex + 1, terms.firstIndex);
   }
 
-  /** Checks the order of written, synced, committed and applied entries, and that no index decreases. */
+  /** Checks the order of a node's written, synced, committed and applied log indexes, and that none of them decreases. */
   #order(node: ClusterNode): void {
     const { replica, marks } = node;
     if (replica === undefined) return;
@@ -189,7 +189,7 @@ export class Invariants {
     }
   }
 
-  /** Checks that each term has one leader, and that it has all committed entries. */
+  /** Checks that each Raft term has at most one leader, and that the leader has all committed entries. */
   #leads(node: ClusterNode): void {
     const { replica } = node;
     if (replica === undefined) return;
@@ -221,7 +221,7 @@ export class Invariants {
     );
   }
 
-  /** Checks that a node that lost data has it again, under a new incarnation. */
+  /** Checks that a node that lost data has been re-synced and has a new incarnation id. */
   #isWhole(node: ClusterNode): void {
     const { ledger } = this.#world;
     const { replica } = node;
@@ -251,7 +251,7 @@ export class Invariants {
     });
   }
 
-  /** The state of all nodes in one line. */
+  /** Summarises the state of all simulated nodes in one line of text. */
   describe(): string {
     const { nodes, ledger } = this.#world;
     const each = nodes.map((node) => {

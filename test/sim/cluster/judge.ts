@@ -9,7 +9,7 @@ import type { ClusterNode } from "./node.ts";
 import type { Produce } from "./operations.ts";
 import type { ClusterWorld } from "./world.ts";
 
-/** Checks all acknowledged writes and the history. */
+/** Checks that a cluster simulation kept all acknowledged writes, and that the clients' history is linearizable. */
 export function judge(world: ClusterWorld): void {
   for (const produce of world.clients.produces) produce.checkStored();
   const { seen, produces } = world.clients;
@@ -50,11 +50,11 @@ export function checkNode(world: ClusterWorld, node: ClusterNode): boolean {
   const { ledger } = world;
   const { broker } = node;
   const found = broker?.stateHash();
-  // Nodes that are not members receive no updates.
+  // Skip a node that is not a member of the cluster: it receives no log entries.
   if (broker === undefined || !world.members.has(node)) return true;
   if (found?.appliedIndex !== ledger.lastIndex) return false;
   claim(found.hash === ledger.hash(), `${node.id} has another state than the log makes`);
-  // The memory of a follower must not grow more than that of its leader.
+  // Every node, also a follower, must keep exactly one deadline in memory for each key that has one.
   const { deadlineCount } = node.replica?.kv ?? ledger;
   claim(
     deadlineCount === ledger.deadlineCount,
@@ -79,7 +79,7 @@ function readWhole(
   known: LedgerPartition,
 ): boolean {
   const where = `${topicId}/${partition} at ${node.id}`;
-  // A request with an unknown outcome may still take effect.
+  // The log may grow during the read, because a request with an unknown outcome may still take effect.
   const { lastIndex } = world.ledger;
   for (let offset = known.floor; offset < known.records.length; ) {
     const { broker } = node;

@@ -1,5 +1,5 @@
-// Clients that change and read keys, alone and in transactions with records and group commits. All replies go into the
-// history.
+// Simulated clients that change and read the key-value store, also in transactions with records and offset commits. All replies
+// go into the history for the linearizability check.
 
 import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -20,7 +20,7 @@ const KEYS = ["k", "k/1", "x"];
 /** First request id (`waiter`) for key changes and transactions; produce requests use smaller ids. */
 export const KEY_WAITERS = 1_000_000_000;
 
-/** A change of a key and all its attempts. */
+/** A simulated client's put or deletion of a key, with all its attempts. */
 interface Change {
   readonly id: number;
   readonly namespace: string;
@@ -30,7 +30,7 @@ interface Change {
   readonly ttlMs: number;
   calledAt: number;
   returnedAt: number | undefined;
-  /** Outcome of the change. `weak`: acknowledged before it was committed. */
+  /** Outcome of a put or deletion of a key. `weak`: acknowledged before it was committed. */
   fate: "open" | "stored" | "weak" | "refused" | "unknown";
   cas: number | undefined;
 }
@@ -70,7 +70,7 @@ export class KeyCalls {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Starts a request that uses keys. */
+  /** Starts a simulated client's request to the key-value store. */
   begin(client: Client, topic: LedgerTopic): void {
     const draw = this.#prng.below(100);
     const namespace = this.#pick(NAMESPACES);
@@ -171,7 +171,7 @@ export class KeyCalls {
     });
   }
 
-  /** Sends a transaction with a record, a group commit and two keys, or with some of them. */
+  /** Sends a transaction with a record, a consumer group's offset commit and two key changes, or with some of these parts. */
   #transact(client: Client, topic: LedgerTopic): void {
     const { trace, ledger } = this.#world;
     const partition = this.#prng.below(topic.partitions.length);
@@ -336,7 +336,7 @@ export class KeyCalls {
   }
 
   #changed(change: Change, cas: number, { synced }: Produced): void {
-    // The deletion found no value, which counts as a read. If the reply came before the commit, the read may be stale.
+    // A deletion that finds no value for its key counts as a read. If the reply came before the commit, that read may be stale.
     if (cas === 0) {
       const { calledAt } = change;
       const key = nameOf(change.namespace, change.key);
@@ -354,7 +354,7 @@ export class KeyCalls {
     change.cas = cas;
   }
 
-  /** The error for a wrong expected version contains the current one, so it counts as a linearizable read. */
+  /** The error for a failed compare-and-set contains the key's current version, so it counts as a linearizable read. */
   #mismatched(change: Change, { calledAt }: Call, refusal: Refusal): void {
     if (refusal.code !== "cas_mismatch") return;
     const cas = Number(refusal.fields?.["current"]);
@@ -374,7 +374,7 @@ export class KeyCalls {
   /** All changes and reads of keys, for the linearizability check. */
   history(): readonly Operation[] {
     const writes = this.#changes
-      // Leave out deletions with an unknown outcome and deletions that found no value.
+      // Leave out key deletions that have an unknown outcome or found no value.
       .filter(({ fate, isPut, cas }) => fate !== "open" && (isPut || cas !== undefined))
       .map((change): KeyWrite => {
         const { id, namespace, key, isPut, calledAt, returnedAt, fate, cas, expectedCas } = change;

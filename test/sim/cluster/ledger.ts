@@ -1,4 +1,4 @@
-// The committed entries of the cluster: every entry that any node has applied, in order. If two nodes apply different
+// The ledger holds the committed log entries of a simulated cluster: every entry that any node has applied, in order. If two nodes apply different
 // entries at the same index, consensus is broken. From the entries, the ledger builds a simple model in maps and arrays,
 // and a state with the production code, which every node must equal.
 
@@ -46,7 +46,7 @@ export interface LedgerTopic {
   readonly name: string;
   /** The topic's partitions. Their number never decreases. */
   readonly partitions: LedgerPartition[];
-  /** Committed offsets, by `partition/group`. */
+  /** The committed offsets of the topic's consumer groups, keyed by `partition/group`. */
   readonly groups: Map<string, number>;
   isAlive: boolean;
 }
@@ -54,7 +54,7 @@ export interface LedgerTopic {
 const applyFirst = Applier.prototype.apply;
 type ApplyArguments = Parameters<Applier["apply"]>;
 
-/** Called after any replica has applied an entry. */
+/** Called after any replica in the simulation has applied a log entry. */
 export type ApplyObserver = (header: EntryHeader, bytes: Uint8Array, at: number) => void;
 
 let observer: ApplyObserver | undefined;
@@ -64,7 +64,7 @@ Applier.prototype.apply = function observed(this: Applier, ...args: ApplyArgumen
   observer?.(header, bytes, at);
 };
 
-/** Sets the observer for entries that replicas apply; `undefined` removes it. */
+/** Sets the callback that observes every log entry that a replica applies; `undefined` removes the callback. */
 export function observeApplied(by: ApplyObserver | undefined): void {
   observer = by;
 }
@@ -73,7 +73,7 @@ export class Ledger {
   /** All applied entries by log index, from 1. */
   readonly #entries: LedgerEntry[] = [];
   readonly topics = new Map<number, LedgerTopic>();
-  /** All memberships in the order of their commits. */
+  /** All Raft memberships of the simulated cluster, in the order of their commits. */
   readonly memberships: { readonly index: number; readonly membership: Membership }[] = [];
   records = 0;
   /** Id of the in-memory topic, which is not in `topics`. */
@@ -96,7 +96,7 @@ export class Ledger {
     { readonly cas: number; readonly value: string | undefined }
   >();
 
-  /** @param levelUnknownTo Returns a member whose version does not know a feature level. */
+  /** @param levelUnknownTo Returns a cluster member whose Ayder version does not support the given feature level. */
   constructor(
     produceOf: (id: number) => Produce | undefined,
     levelUnknownTo: (level: number) => string | undefined,
@@ -109,17 +109,17 @@ export class Ledger {
     return this.#entries.length;
   }
 
-  /** Returns the entry at `index`; undefined if no node has applied it. */
+  /** Returns the committed log entry at `index`; undefined if no node has applied it. */
   at(index: number): LedgerEntry | undefined {
     return this.#entries[index - 1];
   }
 
-  /** The newest membership; undefined if there was no change. */
+  /** The newest committed Raft membership; undefined if the membership has never changed. */
   get membership(): Membership | undefined {
     return this.memberships.at(-1)?.membership;
   }
 
-  /** Handles an entry that a node has applied. */
+  /** Handles a log entry that a node has applied: adds it to the model, or compares it with what another node applied at its index. */
   applied(who: string, header: EntryHeader, bytes: Uint8Array, at: number): void {
     const { index, term, checksum, timestampMs } = header;
     claim(index <= this.lastIndex + 1, `${who} applied ${index}, after ${this.lastIndex}`);
@@ -133,7 +133,7 @@ export class Ledger {
     if (header.kind === ENTRY_KIND.commands) this.#take(copy, header);
   }
 
-  /** Checks that an entry of a node equals the committed one. */
+  /** Checks that a node's log entry equals the committed entry at the same index. */
   agrees(who: string, index: number, term: number, checksum: number): void {
     const known = this.at(index);
     claim(
@@ -142,17 +142,17 @@ export class Ledger {
     );
   }
 
-  /** Number of keys that expire. */
+  /** Number of keys in the key-value store that have an expiry time. */
   get deadlineCount(): number {
     return this.#kv.deadlineCount;
   }
 
-  /** Hash of the state after all entries. */
+  /** Hash of the replicated state after applying all committed log entries. */
   hash(): string {
     return hashState(this.#state, this.#kv);
   }
 
-  /** Finds an existing topic by name. */
+  /** Finds a topic that has not been deleted, by name. */
   byName(name: string): LedgerTopic | undefined {
     for (const topic of this.topics.values())
       if (topic.isAlive && topic.name === name) return topic;
@@ -260,12 +260,12 @@ export class Ledger {
     this.#keyState.set(name, { cas, value: states.get(cas) });
   }
 
-  /** All states of every key, by `cas`. */
+  /** Every value that each key of the key-value store has had, by version (`cas`). */
   keyStates(): ReadonlyMap<string, ReadonlyMap<number, string | undefined>> {
     return this.#keyStates;
   }
 
-  /** The current state of a key. */
+  /** The current version and value of a key, according to the committed log entries. */
   keyState(name: string): { readonly cas: number; readonly value: string | undefined } | undefined {
     return this.#keyState.get(name);
   }
@@ -283,7 +283,7 @@ export class Ledger {
     this.topics.get(commands.topicId)?.groups.delete(`${commands.partition}/${group}`);
   }
 
-  /** Checks that every member knows a feature level before the cluster uses it. */
+  /** Checks that every member's Ayder version supports a feature level before the cluster uses that level. */
   #levelRaised(level: number): void {
     const unable = this.#levelUnknownTo(level);
     claim(

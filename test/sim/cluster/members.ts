@@ -1,4 +1,5 @@
-// An operator who changes the membership through the leader: one change at a time, and none while a node lacks data.
+// A simulated operator who changes the cluster's membership through the leader: one change at a time, and none while a node
+// lacks data.
 
 import type { Broker } from "../../../src/broker/mod.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -28,12 +29,12 @@ export class MemberClient {
     this.nextMs = world.plan.faults.members ? 500 + prng.below(THINK_MS_MAX) : NEVER;
   }
 
-  /** Whether the set of voters is certain. */
+  /** Whether the set of voters is certain, because no membership change can still take effect. */
   get isCalm(): boolean {
     return this.#at === undefined && !this.#hasUnknown;
   }
 
-  /** Whether a node is a member according to the committed entries. */
+  /** Whether a node is a member of the cluster according to the committed log entries. */
   has({ id }: ClusterNode): boolean {
     const { ledger, addresses, plan } = this.#world;
     const { membership } = ledger;

@@ -19,22 +19,22 @@ import { plantClusterBug, plantedDisk } from "./planted.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Wall clock time at the start. */
+/** Simulated wall clock time at the start of a simulation, in milliseconds since the epoch. */
 const EPOCH_MS = 1_700_000_000_000;
 const FORMING_MS = 20;
-/** Disk space of each node. */
+/** Disk space of each simulated node. */
 export const DISK_BYTES = 2 ** 26;
 const RECLAIM_MS = 1000;
-/** Milliseconds until a requested turn, like one pass of the event loop. */
+/** Longest simulated delay, in milliseconds, until a node gets the event loop pass (turn) that it has requested. */
 const TURN_MS_MAX = 0.2;
 const WORDS = ["debug", "info", "warn", "error"] as const;
 
-/** A copy of a node's directory. */
+/** A copy of a simulated node's data directory, on which the node can later be restarted as a fault. */
 export interface DirectoryCopy {
   readonly files: SimDirectory;
-  /** Incarnation of the node at the time of the copy. */
+  /** The node's incarnation id when its data directory was copied. */
   readonly incarnation: string;
-  /** Last log index at the time of the copy. */
+  /** The node's last log index when its data directory was copied. */
   readonly lastIndex: number;
 }
 
@@ -66,30 +66,30 @@ export class ClusterNode {
   disk: SimDisk;
   replica: Replica | undefined;
   broker: Broker | undefined;
-  /** The highest feature level that the version of this node knows. */
+  /** The highest feature level that this simulated node's Ayder version supports. */
   featureLevelMax = FEATURE_LEVEL;
-  /** Number of process starts. */
+  /** How often the simulated node's process has started. */
   startNumber = 0;
   /** Number of `Replica` objects created so far. A process creates a new one after a re-sync has replaced its log. */
   generation = 0;
   isUp = false;
   isPaused = false;
-  /** Whether synced data may be lost because of an injected fault. */
+  /** Whether this node may have lost synced data because of an injected fault. */
   isLossy = false;
   hasRot = false;
-  /** Whether the node has noticed a loss and not repaired it yet. */
+  /** Whether the node has detected a loss of its data and has not repaired it yet. */
   hasFoundLoss = false;
-  /** A deleted log file; the next start must notice the loss. */
+  /** A log file that an injected fault has deleted. The node must detect the loss at its next start. */
   lostFile: string | undefined;
   hasFailedSync = false;
-  /** Whether the disk was full at any time since the process started. */
+  /** Whether the simulated disk was full at any time since the node's process started. */
   mayBeFull = false;
-  /** Bytes of disk space that are temporarily unavailable. */
+  /** Bytes of the simulated disk's space that an injected fault has made temporarily unavailable. */
   takenBytes = 0;
   wallSkewMs = 0;
   /** Speed of the node's clock relative to simulated time. */
   rate = 1;
-  /** Factor by which the disk is slower than usual. */
+  /** Factor by which an injected fault slows down the node's disk. */
   diskFactor = 1;
   diskStalledUntilMs = 0;
 
@@ -103,10 +103,10 @@ export class ClusterNode {
   /** Time of the next attempt to open the log, for a node that has no log yet or whose log was replaced. */
   openMs = NEVER;
 
-  /** Committed index when the process started; the node must reach it before it is ready. */
+  /** The cluster's commit index when the node's process started. The node must apply up to that index before it is ready. */
   readyFloor = 0;
   wasReady = false;
-  /** Epoch of the newest membership that the node used. */
+  /** Epoch (version number) of the newest Raft membership that the node has used. */
   epoch = 0;
   marks: Marks = { ...NO_MARKS };
   /** All committed entries up to this index are durable on this node. */
@@ -137,11 +137,11 @@ export class ClusterNode {
     return new SimDisk({ ...options, ...plantedDisk(this.#world.bug) }, files);
   }
 
-  /** Creates a random id like a real node. */
+  /** Creates a random id in the format that a real node uses. */
   readonly randomId = (): string =>
     Array.from({ length: 4 }, () => this.#prng.u32().toString(16).padStart(8, "0")).join("");
 
-  /** Time of the next event of this node. While it is paused, only its disk continues. */
+  /** Simulated time of this node's next event. While the node is paused, only its disk continues. */
   get nextMs(): number {
     if (!this.isUp) return this.startMs;
     const disk = this.#nextDiskMs;
@@ -162,7 +162,7 @@ export class ClusterNode {
     return Math.max(this.diskMs, this.diskStalledUntilMs);
   }
 
-  /** Runs the next event. */
+  /** Runs the simulated node's next event. */
   act(): void {
     const { now } = this.#world;
     if (!this.isUp) this.start();
@@ -189,18 +189,18 @@ export class ClusterNode {
   #tick(): void {
     this.tickMs = this.#world.now + this.#world.plan.tickMs / this.rate;
     this.#node?.tick();
-    // Retention during the final checks would look like a difference between nodes.
+    // Run no retention during the simulation's final checks: it would look like a difference between nodes.
     if (!this.#world.clients.isClosing) this.broker?.retentionPass.tick(this.#world.now);
   }
 
-  /** Schedules a turn of the node's event loop after the current event. */
+  /** Schedules a pass (turn) of the node's event loop after the current simulation event. */
   #wake(): void {
     this.turnMs = Math.min(this.turnMs, this.#world.now);
   }
 
-  /** Starts the process. Throws if the start fails. */
+  /** Starts the simulated node's process. Throws if the start fails. */
   start(): void {
-    // A restart may replace the old version with the new one.
+    // A restart may upgrade a node from the old Ayder version to the new version.
     const isOld =
       this.#world.plan.isUpgraded && (this.startNumber === 0 || this.featureLevelMax === 0);
     if (isOld)
@@ -216,7 +216,7 @@ export class ClusterNode {
     this.#open(this.#world.network.node(this.id));
   }
 
-  /** Starts the production node, which recovers its log or looks for its cluster. */
+  /** Starts the production class `Node`, which recovers its log or looks for its cluster. */
   #open(transport: Transport): void {
     const { addresses, clients, plan } = this.#world;
     const settings = plan.settings[Number(this.id.slice(1)) % plan.settings.length];
@@ -297,7 +297,7 @@ export class ClusterNode {
 
   #isLive({ replica, broker }: LiveNode, transport: Transport): void {
     this.generation += 1;
-    // As with the real transport, the turn runs right after the network event.
+    // As with the real transport, a network event triggers a pass of the node's event loop right afterwards.
     transport.onWake = () => this.#wake();
     plantClusterBug(this.#world.bug, this, replica);
     this.replica = replica;
@@ -337,7 +337,7 @@ export class ClusterNode {
     return logger as unknown as Logger;
   }
 
-  /** Pauses the process until `untilMs`. */
+  /** Pauses the simulated node's process until `untilMs`. */
   pause(untilMs: number): void {
     this.isPaused = true;
     this.resumeMs = untilMs;
@@ -352,7 +352,7 @@ export class ClusterNode {
     for (const request of this.deferred.splice(0)) request();
   }
 
-  /** Ends the process. @param isMachine Also simulates a power failure, which may lose unsynced data. */
+  /** Ends the simulated node's process. @param isMachine Also simulates a power failure, which may lose unsynced data. */
   end(isMachine: boolean): void {
     this.noteDurable();
     if (isMachine) this.disk.crash();
@@ -372,7 +372,7 @@ export class ClusterNode {
       this[when] = NEVER;
   }
 
-  /** Deletes all data. The process must not be running. */
+  /** Deletes all data on the simulated node's disk. The node's process must not be running. */
   wipe(): void {
     this.disk = this.#newDisk();
     this.#durable = undefined;
@@ -385,25 +385,25 @@ export class ClusterNode {
     this.mayBeFull = false;
   }
 
-  /** Replaces the directory with a copy. The process must not be running. */
+  /** Replaces the node's data directory with an older copy. The node's process must not be running. */
   putCopyBack(files: SimDirectory): void {
     this.wipe();
     this.disk = this.#newDisk(files);
   }
 
-  /** Whether an entry is durable on this node, or was before an injected loss. */
+  /** Whether a log entry is durable on this node, or was durable before an injected data loss. */
   holds(index: number, term: number): boolean {
     if (this.isLossy) return true;
     this.noteDurable();
     const durable = this.#durable;
     if (durable === undefined || index > durable.syncedIndex) return false;
-    // Compacted entries were committed.
+    // The node counts as holding entries that were compacted out of its log, because only committed entries are compacted.
     const isCompacted = index < durable.terms.firstIndex;
     const known = isCompacted ? this.#world.ledger.at(index)?.term : durable.terms.at(index);
     return known === term;
   }
 
-  /** End of the durable log; undefined if the node may not vote before it is repaired. */
+  /** Index and term of the node's last durable log entry; undefined if the node may not vote until its data is repaired. */
   durableEnd(): { readonly index: number; readonly term: number } | undefined {
     if (this.isLossy) return undefined;
     this.noteDurable();
@@ -411,7 +411,7 @@ export class ClusterNode {
     return { index, term: terms?.at(index) ?? 0 };
   }
 
-  /** Remembers the durable part of the log before the process ends. */
+  /** Remembers the durable part of the node's log before its simulated process ends. */
   noteDurable(): void {
     const { replica } = this;
     if (replica === undefined) return;

@@ -1,4 +1,4 @@
-// Requests of clients: the expected content of each produce request, and the results of its attempts.
+// The produce requests of simulated clients: the expected content of each request, and the results of its attempts.
 
 import { encodeText, viewOf } from "../../../src/lib/bytes.ts";
 import type { Ack, ProduceRequest } from "../../../src/model/produce.ts";
@@ -14,7 +14,7 @@ export interface StoredAt {
   readonly index: number;
 }
 
-/** A produce request and all its attempts. */
+/** A simulated client's produce request, with all its attempts. */
 export class Produce {
   readonly id: number;
   readonly topicId: number;
@@ -28,18 +28,18 @@ export class Produce {
   readonly rival: Produce | undefined;
   readonly expectedOffset: number;
   readonly ack: Ack;
-  /** Milliseconds by which work queues delay the records; 0: none. */
+  /** Milliseconds by which work queues delay the delivery of this request's records; 0: no delay. */
   readonly delayMs: number;
-  /** Whether a client waits for the reply. */
+  /** Whether a simulated client still waits for the reply to this produce request. */
   isOpen = false;
-  /** Outcome of the request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */
+  /** Outcome of the produce request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */
   fate: "open" | "stored" | "weak" | "refused" | "unknown" = "open";
-  /** Position of the request in the log; set when its entry is committed. */
+  /** Position of the produce request's records in the log; set when their log entry is committed. */
   stored: StoredAt | undefined;
   /** Numbers of the simulation events in which the request was first sent and finally answered. */
   calledAt = 0;
   returnedAt: number | undefined;
-  /** Position of the records according to a node's final reply. */
+  /** Position of the produced records according to a node's final reply. */
   said: Omit<StoredAt, "index"> | undefined;
 
   constructor(
@@ -101,7 +101,7 @@ export class Produce {
     return Buffer.compare(cursor.bytes.subarray(cursor.keyStart, cursor.keyEnd), key) === 0;
   }
 
-  /** Checks that the request is stored where a node said. */
+  /** Checks that the produce request's records are stored at the position that the node's reply reported. */
   checkStored(): void {
     const { id, said, stored } = this;
     claim(

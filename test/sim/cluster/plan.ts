@@ -7,47 +7,47 @@ import type { ClusterOptions } from "../../../src/replica/options.ts";
 import type { Tuning } from "../../../src/replica/tuning.ts";
 import { drawTuning } from "../tuning.ts";
 
-/** The faults that can happen in a cluster. */
+/** The kinds of faults that one cluster simulation may inject. */
 export interface ClusterFaultPlan {
-  /** The power of one node or of all nodes fails. */
+  /** Simulated fault: the power of one node or of all nodes fails. */
   readonly power: boolean;
-  /** The power fails inside a file operation, such as a background job, a recovery or the forming of the cluster. */
+  /** Simulated fault: the power fails inside a file operation, such as in a background job, a recovery or the cluster's bootstrap. */
   readonly primitive: boolean;
   readonly kill: boolean;
-  /** A node is paused for a while, as with SIGSTOP. */
+  /** Simulated fault: a node is paused for a while, as with SIGSTOP. */
   readonly pause: boolean;
-  /** A disk stalls for a while, or is slow. */
+  /** Simulated fault: a disk stalls for a while, or is slow. */
   readonly slowDisk: boolean;
   readonly full: boolean;
-  /** An fsync fails, and the node stops as a result. */
+  /** Simulated fault: an fsync fails, and the node stops as a result. */
   readonly sync: boolean;
-  /** The network separates nodes in one or both directions, alone or in groups. */
+  /** Simulated fault: a network partition cuts off single nodes or groups of nodes, in one or both directions. */
   readonly partition: boolean;
   readonly breaks: boolean;
-  /** Connections stall for a while. */
+  /** Simulated fault: connections between nodes stall for a while. */
   readonly clogs: boolean;
   readonly clock: boolean;
-  /** Synced sectors are damaged, on few enough nodes that the cluster loses nothing. */
+  /** Simulated fault: synced disk sectors are corrupted, on few enough nodes that the cluster loses no data. */
   readonly rot: boolean;
-  /** A node loses its whole disk. */
+  /** Simulated fault: a node loses its whole disk. */
   readonly wipe: boolean;
-  /** A random file is missing when a node starts. */
+  /** Simulated fault: a random file of a node's data directory is missing when the node starts. */
   readonly lose: boolean;
-  /** A node starts on an old copy of its directory. */
+  /** Simulated fault: a node restarts on an old copy of its data directory. */
   readonly copy: boolean;
-  /** An operator adds, promotes and removes nodes, and transfers leadership. */
+  /** Whether a simulated operator adds, promotes and removes nodes, and transfers leadership. */
   readonly members: boolean;
 }
 
 /** The parameters of one cluster simulation, all derived from its seed. */
 export interface ClusterPlan {
-  /** Number of voters at the start. */
+  /** Number of Raft voters at the start of the simulation. */
   readonly voters: number;
-  /** Number of nodes that are not members at the start. */
+  /** Number of spare nodes, which are not members of the cluster at the start of the simulation. */
   readonly spares: number;
   /** The simulated operator never removes voters below this number. */
   readonly votersMin: number;
-  /** Whether the cluster exists at the start. Otherwise the voters form it. */
+  /** Whether the cluster is already bootstrapped when the simulation starts. Otherwise the voters bootstrap it. */
   readonly isFormed: boolean;
   readonly durationMs: number;
   readonly eventsMax: number;
@@ -57,9 +57,9 @@ export interface ClusterPlan {
   readonly writeConcern: ClusterOptions["writeConcern"];
   readonly catchUpBytes: number;
   readonly limits: LogLimits;
-  /** Thresholds that differ from production. `limits` contains those of the log. */
+  /** The simulated nodes' tuning thresholds that differ from production. The log's thresholds are in `limits`. */
   readonly tuning: Tuning;
-  /** Idempotency settings, which the nodes use in rotation. */
+  /** TTL and maximum number of idempotency keys. The simulated nodes use these settings in rotation. */
   readonly settings: readonly {
     readonly idempotencyTtlMs: number;
     readonly idempotencyKeysMax: number;
@@ -67,13 +67,13 @@ export interface ClusterPlan {
   readonly reads: "microtask" | "step";
   readonly priorities: "equal" | "ranked";
   readonly latencyMsMax: number;
-  /** Longest time of a disk operation in milliseconds, without faults. */
+  /** Longest duration of a simulated disk operation in milliseconds, without faults. */
   readonly diskMsMax: number;
   /** Largest deviation of a node's clock speed from simulated time, in thousandths. */
   readonly driftPerMille: number;
   readonly skewMsMax: number;
   readonly faults: ClusterFaultPlan;
-  /** Average number of milliseconds between two faults. */
+  /** Average number of simulated milliseconds between two injected faults. */
   readonly faultMs: number;
   readonly clients: number;
   /** Longest pause of a client between two requests, in milliseconds. */
@@ -85,18 +85,18 @@ export interface ClusterPlan {
   /** Share of produce requests with an idempotency key. */
   readonly keyedShare: number;
   readonly readShare: number;
-  /** Share of requests that are neither produce requests nor reads. */
+  /** Share of the simulated clients' requests that are neither produce requests nor reads. */
   readonly controlShare: number;
   readonly hasRetention: boolean;
-  /** Whether reclaiming of disk space is forced every second. */
+  /** Whether the simulation forces the nodes to reclaim disk space every second. */
   readonly isHurried: boolean;
-  /** Whether clients delete records all the time. */
+  /** Whether the simulated clients delete records all the time. */
   readonly isWasteful: boolean;
-  /** Share of requests that use keys or transactions. */
+  /** Share of the simulated clients' requests that use the key-value store or transactions. */
   readonly keyShare: number;
-  /** Share of requests that use work queues. */
+  /** Share of the simulated clients' requests that use work queues. */
   readonly queueShare: number;
-  /** Nodes start with an older version, and a later restart may upgrade them. */
+  /** Whether the simulated nodes start with an older Ayder version, so that a later restart may upgrade them. */
   readonly isUpgraded: boolean;
 }
 
@@ -126,7 +126,7 @@ export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
   const hasMembers = prng.chance(0.35);
   const latencyMsMax = pick([1, 5, 20, 60]);
   const diskMsMax = pick([0.5, 3, 12, 40]);
-  // A reply needs two messages and a sync. Without enough time for it, no leader could keep its leadership.
+  // The election timeout must allow for two messages and a sync, the time of a follower's reply. Otherwise no leader would last.
   const electionTicksMin = Math.ceil((3 * (2.5 * latencyMsMax + 2 * diskMsMax)) / tickMs);
   const settings = [{ idempotencyTtlMs: TTL_MS_HUGE, idempotencyKeysMax: KEYS_MAX_HUGE }];
   if (prng.chance(0.15))
@@ -153,7 +153,7 @@ export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
       slabBytes: Math.min(pick([4, 8, 16]) * KIB, segmentBytes / 2),
       tailBytes: pick([8, 32, 256]) * KIB,
       mergeBytesMin: pick([256, 1024, 1 << 20]),
-      // With the smallest size, the first write after a start needs a new segment.
+      // Size of the segment that a node creates at startup. With the smallest size, the first write already needs a new segment.
       startSegmentBytes: [segmentBytes, 4200, 5 * KIB][start.below(3)] as number,
       segmentsKept: [0, 1, 1, 4][reclaim.below(4)] as number,
       reclaimBytesPerSecond: [1 << 18, 1 << 22, 1 << 30][reclaim.below(3)] as number,

@@ -26,7 +26,7 @@ import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 
-/** All planted bugs. */
+/** The names of all bugs that can be planted in a simulated cluster, to prove that the simulation finds them. */
 export const CLUSTER_BUGS = [
   "vote_not_synced",
   "candidate_log_not_compared",
@@ -51,7 +51,7 @@ export const CLUSTER_BUGS = [
 
 export type ClusterBug = (typeof CLUSTER_BUGS)[number];
 
-/** Whether the faults of a simulation can reveal a bug. */
+/** Whether a simulation with this plan's faults and requests can reveal a planted bug. */
 export function canShow(bug: ClusterBug, { faults, keyShare, queueShare }: ClusterPlan): boolean {
   const ends = faults.power || faults.kill || faults.primitive;
   switch (bug) {
@@ -97,7 +97,7 @@ const metPeer = PeerPositions.prototype.met;
 const { hold, settle } = QueueChanges.prototype;
 const { held } = Settling.prototype;
 
-/** Plants bugs in code that all nodes share; `undefined` removes them. */
+/** Plants a bug in code that all simulated nodes share; `undefined` removes the planted bugs. */
 export function plantEverywhere(bug: ClusterBug | undefined): void {
   Intake.prototype.isWhole = bug === "ack_with_corrupt_entry" ? () => true : isWhole;
   PeerPositions.prototype.met = bug === "old_copy_unnoticed" ? () => undefined : metPeer;
@@ -164,7 +164,7 @@ export function plantClusterBug(
     case "lease_not_logged":
     case "late_worker_counts":
     case "dead_letter_copied_again":
-      // Nothing to plant in the replica: `plantEverywhere` or the fault that deletes a file plants the bugs above.
+      // Nothing to plant in the replica for these bugs: `plantEverywhere`, or the fault that deletes a file, plants them.
       return;
     case "two_writes_in_flight":
       writeTwo(node, replica);
@@ -208,7 +208,7 @@ function changeDeliveries(transport: Transport, change: (delivery: Delivery) => 
   transport.poll = () => poll().map(change);
 }
 
-/** Changes incoming Raft messages. */
+/** Passes the Raft messages that a transport receives through `change`, to plant a bug. */
 function intercept(transport: Transport, change: (message: RaftMessage) => RaftMessage): void {
   changeDeliveries(transport, (delivery) => {
     if (delivery.kind !== "message") return delivery;
@@ -239,7 +239,7 @@ function damageEntries(transport: Transport): void {
   });
 }
 
-/** The original methods of each disk. Several replicas may use a disk one after the other. */
+/** The original methods of each simulated disk, before a planted bug replaced them. Several replicas may use one disk in sequence. */
 const honestDisks = new WeakMap<SimDisk, Pick<SimDisk, "append" | "poll">>();
 
 function honest(disk: SimDisk): Pick<SimDisk, "append" | "poll"> {
@@ -304,8 +304,8 @@ function saveNoMembership({ log, membership, raft }: Replica): void {
 }
 
 /**
- * Planted bug: the node starts a write while another one is in progress, and its frame claims that the other one is
- * durable.
+ * Planted bug: the node starts a log write while the previous write is in progress, and the new write's frame claims that the
+ * previous write is durable.
  */
 function writeTwo(node: ClusterNode, replica: Replica): void {
   const { log } = replica;
@@ -314,7 +314,7 @@ function writeTwo(node: ClusterNode, replica: Replica): void {
   const { append } = honest(disk);
   const completed = log.completed.bind(log);
   let token = -1;
-  /** The write that the log no longer waits for, and its completion event. */
+  /** The unfinished disk write that the planted bug has reported to the log as done, and its completion event. */
   let ahead: number | undefined;
   let event: ReturnType<typeof completed>;
   let isClaimed = false;
@@ -383,7 +383,7 @@ function cutInPlace({ disk }: ClusterNode, { log }: Replica): void {
   };
 }
 
-/** Planted bug: a wiped node counts as the incarnation that the membership lists. */
+/** Planted bug: a node that lost its disk is accepted as its old incarnation, which the membership still lists. */
 function forgiveWiped(replica: Replica): void {
   const forgiven = (hello: PeerHello): PeerHello => {
     const known = replica.membership.members.find(({ nodeId }) => nodeId === hello.nodeId);

@@ -1,4 +1,5 @@
-// Work queues according to the committed entries: a simple model that checks every lease, every settlement and every dead
+// The work queues of a simulated cluster according to the committed log entries: a simple model that checks every lease,
+// every settlement and every dead
 // letter. It knows the rules, and nothing of how the leader decides.
 
 import type { EntryHeader } from "../../../src/log/mod.ts";
@@ -22,31 +23,31 @@ export const DEAD_LETTERS = "dead";
 
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
 
-/** The model of one work queue. */
+/** The expected state of one work queue, according to the committed log entries. */
 export interface LedgerQueue {
   readonly id: number;
   readonly topic: LedgerTopic;
   readonly group: string;
   /** All settings that the queue ever had: the leader may have used applied settings while newer ones were in flight. */
   readonly settings: QueueSet["settings"][];
-  /** First offset that the queue has not seen, by partition. */
+  /** By partition: the first offset that the work queue has not seen yet. */
   readonly next: number[];
-  /** Unsettled messages, by `partition/offset`. */
+  /** The work queue's messages that are not settled yet (for example, by an acknowledgement), keyed by `partition/offset`. */
   readonly held: Map<string, HeldMessage>;
-  /** How messages were settled, by `partition/offset`. */
+  /** How each message of the work queue was settled (for example, acknowledged), keyed by `partition/offset`. */
   readonly settled: Map<string, { readonly how: number; readonly tag: number }>;
 }
 
-/** The model of all work queues. */
+/** The expected state of all work queues, according to the committed log entries. */
 export class QueueLedger {
   readonly #queues = new Map<number, LedgerQueue>();
-  /** Every lease, as `queue partition.offset.attempt.tag`. */
+  /** Every lease of a queue message that the log has granted, as `queue partition.offset.attempt.tag`. */
   readonly #leases = new Set<string>();
   /** Dead letters in the current log entry whose original messages the entry has not settled yet. */
   readonly #copies = new Set<string>();
   readonly #timeOf: (index: number) => number;
 
-  /** @param timeOf Returns the time of an entry. */
+  /** @param timeOf Returns the timestamp of the log entry at an index. */
   constructor(timeOf: (index: number) => number) {
     this.#timeOf = timeOf;
   }
@@ -61,12 +62,12 @@ export class QueueLedger {
     return this.#queues.get(id);
   }
 
-  /** Whether a committed entry has granted this lease. */
+  /** Whether a committed log entry has granted this lease of a queue message. */
   hasLease(queueId: number, lease: string): boolean {
     return this.#leases.has(`${queueId} ${lease}`);
   }
 
-  /** Number of readable messages that are not settled, in all queues. */
+  /** Number of readable messages in all work queues that are not settled yet (for example, by an acknowledgement). */
   unsettled(): number {
     let count = 0;
     for (const { topic, next, held } of this.#queues.values()) {
@@ -167,14 +168,14 @@ export class QueueLedger {
     claim(appendedMs + (produce?.delayMs ?? 0) <= nowMs, `${what} is handed out before its delay`);
   }
 
-  /** Checks that all earlier messages with the same key are settled. */
+  /** In a work queue that is ordered by key, checks that all earlier messages with the same record key are settled. */
   #checkOrder(queue: LedgerQueue, what: string, { partition, offset }: HeldMessage): void {
     if (queue.settings[0]?.isOrderedByKey !== true) return;
     const { records, floor } = queue.topic.partitions[partition] ?? { records: [], floor: 0 };
     const own = records[offset]?.produce;
     if (own?.hasKey !== true) return;
     for (let earlier = floor; earlier < offset; earlier++) {
-      // Each request has a key of its own, which all of its records share.
+      // Each simulated produce request has its own record key, which all of its records share.
       const isEarlier = records[earlier]?.produce === own;
       claim(
         !isEarlier || queue.settled.has(`${partition}/${earlier}`),
@@ -183,7 +184,7 @@ export class QueueLedger {
     }
   }
 
-  /** Handles a record of the dead-letter topic. */
+  /** Notes a committed record of the dead-letter topic, whose original message the same log entry must settle. */
   deadLetter(headers: readonly (readonly [string, string])[]): void {
     const of = new Map(headers);
     const origin = `${of.get("origin_topic")} ${of.get("origin_partition")} ${of.get("origin_offset")} ${of.get("origin_group")}`;

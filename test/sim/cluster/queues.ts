@@ -1,5 +1,5 @@
-// Workers of work queues. They take messages, lose some of them, and settle others too late or twice. Every reply must agree with
-// the committed entries.
+// Simulated workers of work queues. They lease messages, abandon some, and settle others too late or twice. Every reply must
+// agree with the committed log entries.
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import { succeed } from "../../../src/lib/result.ts";
@@ -15,7 +15,7 @@ const GROUPS = ["work", "keyed"];
 /** Milliseconds after which the worker that drains the queues at the end retries an unanswered request. */
 const AGAIN_MS = 2000;
 
-/** A message that a worker got. */
+/** A queue message that a simulated worker has leased. */
 interface Taken {
   readonly queueId: number;
   readonly topic: string;
@@ -47,14 +47,14 @@ export class QueueCalls {
     return queueShare > 0 && this.#prng.chance(queueShare);
   }
 
-  /** Milliseconds by which a new record is delayed in queues; 0: none. */
+  /** Picks the milliseconds by which work queues delay the delivery of a new record; 0: no delay. */
   delay(): number {
     return this.#world.plan.queueShare > 0 && this.#prng.chance(0.15)
       ? 1 + this.#prng.below(1500)
       : 0;
   }
 
-  /** Creates a queue, takes messages from it, or settles some. */
+  /** Starts a simulated client's request that creates a work queue, leases messages, or settles leased messages. */
   begin(client: Client, topic: LedgerTopic): void {
     const { ledger } = this.#world;
     const group = this.#pick(GROUPS);
@@ -109,7 +109,7 @@ export class QueueCalls {
       isRepeatable: true,
       ask: ({ broker }) => broker?.queues.lease(request).leased,
       judge: ({ topicId, messages }) => {
-        // The topic or the queue was deleted since. There may be new ones with the same names.
+        // The topic or the work queue was deleted in the meantime. A new topic or queue may have the same name.
         const { queues } = this.#world.ledger;
         if (queues.byName(topicId, group)?.id === id) this.#took(id, topic, group, messages);
       },
@@ -159,7 +159,7 @@ export class QueueCalls {
     });
   }
 
-  /** Whether every message is settled. Otherwise a worker takes and acknowledges more of them. */
+  /** Whether every message of all work queues is settled. If not, a simulated worker leases and acknowledges more messages. */
   isDrained(): boolean {
     const { ledger, nodes, now } = this.#world;
     if (ledger.queues.unsettled() === 0) return true;
@@ -175,12 +175,12 @@ export class QueueCalls {
 
   #drain(node: ClusterNode, topic: string, group: string): void {
     const { broker } = node;
-    // If the leader changes before the messages are settled, this lease must run out first.
+    // Keep the lease short: if the leader changes before the messages are settled, they are delivered again only after it expires.
     const request = { topic, group, limit: 1000, leaseMs: 10_000, isWaiting: false };
     let pauseMs = 100;
     const answer = broker?.queues.lease(request).leased.then((leased) => {
       if (!leased.ok || leased.value.messages.length === 0) return succeed([]);
-      // Ask again without a pause: with small random limits, a reply may hold only one message.
+      // Lease again without a pause: with the simulation's small random limits, a reply may hold only one queue message.
       pauseMs = 0;
       const settlements = leased.value.messages.map(
         ({ lease }) => ({ kind: "ack", lease }) as const,

@@ -1,5 +1,5 @@
-// Clients of an in-memory topic. The log contains only reserved blocks of its offsets. No leader may assign an offset
-// twice.
+// Simulated clients of an in-memory ("rocket") topic, for which the log contains only reserved blocks of offsets. No leader may
+// assign an offset twice.
 
 import { encodeText } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -11,7 +11,7 @@ const NAME = "rocket";
 const PARTITIONS = 2;
 
 export class RocketCalls {
-  /** Assigned offsets by partition. */
+  /** The offsets that leaders have assigned in the in-memory topic, by partition. */
   readonly #given = Array.from({ length: PARTITIONS }, () => new Set<number>());
   readonly #world: ClusterWorld;
   readonly #clients: Clients;
@@ -26,7 +26,7 @@ export class RocketCalls {
     this.#share = prng.chance(0.25) ? 0.15 : 0;
   }
 
-  /** Whether the next request uses the in-memory topic. */
+  /** Decides whether a simulated client's next request uses the in-memory topic. */
   isNext(): boolean {
     return this.#share > 0 && this.#prng.chance(this.#share);
   }
@@ -69,7 +69,7 @@ export class RocketCalls {
         this.#clients.keys.hand(
           { what, client, call, attempt, node },
           (waiter) =>
-            // The node may not know the topic yet.
+            // The node may not have applied the topic's creation yet.
             node.broker?.topic(NAME) === undefined
               ? { code: "topic_not_found" }
               : node.broker.produce(waiter, request),

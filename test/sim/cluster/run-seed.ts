@@ -10,7 +10,7 @@ export interface ClusterSeedResult {
   readonly seed: number;
   /** The error that ended the simulation; undefined if it passed. */
   readonly failure: unknown;
-  /** Hash of all events. */
+  /** Hash of all events of the simulation. Two runs of the same seed must have the same hash. */
   readonly hash: number;
   readonly steps: number;
   readonly writes: number;
@@ -39,7 +39,7 @@ export function runClusterSeed(seed: number, options: ClusterWorldOptions = {}):
   };
 }
 
-/** Finds the first of `worlds` seeds that detects a bug. Seeds in which the bug cannot occur do not count. */
+/** Tries up to `worlds` seeds and returns the first that detects a planted bug. Seeds in which the bug cannot occur do not count. */
 export function findClusterBug(
   bug: ClusterBug,
   from: number,

@@ -1,4 +1,4 @@
-// The events of a run, one per line, and their hash. Two runs of a seed must have the same hash.
+// The trace of a cluster simulation: its events, one per line, and their hash. Two runs of a seed must have the same hash.
 // Columns: event number | ms since the start | node and number of its starts, or - | event | details
 
 import { encodeText } from "../../../src/lib/bytes.ts";
@@ -7,22 +7,22 @@ import { crc32 } from "../../../src/lib/checksum.ts";
 export class ClusterTrace {
   readonly lines: string[] = [];
   hash = 0;
-  /** Number of events so far. The linearizability check uses it as its clock. */
+  /** Number of simulation events so far. The linearizability check uses this number as its clock. */
   step = 0;
   now = 0;
   readonly #isKept: boolean;
 
-  /** @param isKept Whether to keep all lines, or only their hash. */
+  /** @param isKept Whether to keep all lines of the simulation's trace, or only their hash. */
   constructor(isKept: boolean) {
     this.#isKept = isKept;
   }
 
-  /** Adds an event of the simulation or of a client. */
+  /** Adds an event of the simulation or of a client to the trace. */
   event(name: string, details = ""): void {
     this.#line("-", name, details);
   }
 
-  /** Adds an event of a node. */
+  /** Adds an event of a simulated node to the trace. */
   about(
     node: { readonly id: string; readonly startNumber: number },
     name: string,

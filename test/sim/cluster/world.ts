@@ -27,19 +27,19 @@ const PORT = 7000;
 /** Time within which a healthy cluster must store a write, and within which all its nodes must have applied everything. */
 const WRITE_MS_MAX = 30_000;
 const SETTLE_MS_MAX = 240_000;
-/** Number of events after which a healthy cluster counts as being in an endless loop. */
+/** Number of simulation events after which a fault-free cluster that has not settled counts as being in an endless loop. */
 const SETTLE_EVENTS_MAX = 120_000;
 const MENDING_MS = 200;
-/** Maximum number of attempts at the final check, which is repeated after a node has found and repaired damage. */
+/** Maximum number of attempts at the simulation's final check, which is repeated after a node has found and repaired damage. */
 const LOOKS_MAX = 20;
-/** Longest time until a stopped node is started again, in milliseconds. */
+/** Longest time until the simulation restarts a stopped node, in milliseconds. */
 const DOWN_MS_MAX = 1500;
 
 /** Options of a simulation besides its seed. */
 export interface ClusterWorldOptions {
   readonly keepTrace?: boolean;
   readonly bug?: ClusterBug | undefined;
-  /** Whether clients use work queues; true by default. */
+  /** Whether the simulated clients use work queues; true by default. */
   readonly hasQueues?: boolean;
 }
 
@@ -62,11 +62,11 @@ export class ClusterWorld {
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
   readonly bug: ClusterBug | undefined;
-  /** Simulated milliseconds since the start of the run. */
+  /** Simulated milliseconds since the start of the simulation. */
   now = 0;
   isHealed = false;
   readonly #invariants: Invariants;
-  /** Errors of promises; checked after each event. */
+  /** Errors of rejected promises, with the node that caused each. The simulation checks them after each event. */
   readonly #thrown: { readonly node: ClusterNode; readonly error: unknown }[] = [];
   readonly #afterwards: (() => void)[] = [];
   /** The node whose event the simulation is running now. */
@@ -113,7 +113,7 @@ export class ClusterWorld {
     this.trace.event("plan", JSON.stringify(this.plan));
   }
 
-  /** A member whose version does not know a feature level. */
+  /** Returns a cluster member whose Ayder version does not support the feature level `level`, if there is one. */
   #memberBelow(level: number): string | undefined {
     const members = this.ledger.membership?.members.map(({ nodeId }) => nodeId);
     return this.nodes.find(
@@ -152,7 +152,7 @@ export class ClusterWorld {
     return node;
   }
 
-  /** Nodes that run and have opened their log. */
+  /** The simulated nodes that are running and have opened their log. */
   live(): ClusterNode[] {
     return this.nodes.filter(({ replica }) => replica !== undefined);
   }
@@ -194,7 +194,7 @@ export class ClusterWorld {
     }
   }
 
-  /** Runs `act` after the current event if the node still runs. */
+  /** Runs `act` after the current simulation event, if the node is still running then. */
   afterwards(node: ClusterNode, act: () => void): void {
     const { startNumber } = node;
     this.#afterwards.push(() => {
@@ -202,13 +202,13 @@ export class ClusterWorld {
     });
   }
 
-  /** Handles a log line of a node. */
+  /** Handles a diagnostic message that a simulated node has logged. */
   said(node: ClusterNode, event: string, fields?: Readonly<Record<string, unknown>>): void {
     this.trace.about(node, event, fields === undefined ? "" : JSON.stringify(fields));
     if (event === "log_damaged") this.foundLoss(node, String(fields?.["what"]));
-    // If a crash prevents the node from quarantining its data, the next start finds the same loss.
+    // If a crash prevents the node from moving its corrupt data to quarantine, its next start detects the same data loss again.
     if (event === "data_quarantined") this.foundLoss(node, String(fields?.["message"]));
-    // Only one sector is damaged at a time, and the copy from a peer has replaced it.
+    // The simulation damages only one sector at a time, so the node's data is intact after it repaired the segment from a peer.
     if (event === "segment_repaired") node.hasRot = false;
   }
 
@@ -219,12 +219,12 @@ export class ClusterWorld {
     node.hasFoundLoss = true;
   }
 
-  /** Checks a recovered node before it is connected. */
+  /** Checks a node that has recovered its log, before it is connected to the simulated network. */
   recovered(node: ClusterNode): void {
     this.#invariants.recovered(node);
   }
 
-  /** Ids of the voters according to the committed entries. */
+  /** Ids of the Raft voters according to the committed log entries. */
   voters(): readonly string[] {
     return (
       this.ledger.membership?.voters ??
@@ -237,7 +237,7 @@ export class ClusterWorld {
     this.#end(node, "power", why, true);
   }
 
-  /** Simulates the end of a process, but not of its machine. */
+  /** Simulates a crash of a node's process while its machine keeps running. */
   processDies(node: ClusterNode, why: string): void {
     this.#end(node, "kill", why, false);
   }
@@ -282,7 +282,7 @@ export class ClusterWorld {
     throw error;
   }
 
-  /** Writes the identity and membership to the disk of every voter, as if they had formed the cluster. */
+  /** Writes the cluster's identity and membership to the disk of every voter, as if the voters had bootstrapped the cluster. */
   #form(): void {
     const clusterId = "c".repeat(32);
     const voters = this.nodes.slice(0, this.plan.voters);
@@ -313,7 +313,7 @@ export class ClusterWorld {
     }
   }
 
-  /** Runs the next event. */
+  /** Runs the next event of the cluster simulation. */
   #event(hasFaults: boolean): void {
     this.trace.step += 1;
     const networkMs = this.network.nextMs;
@@ -354,7 +354,7 @@ export class ClusterWorld {
     for (const one of looked) this.guard(one, () => this.#invariants.look(one));
   }
 
-  /** Lets promises settle. Their errors end the node that created them. */
+  /** Runs all pending promise callbacks. An error in a callback is handled as a failure of the node that created the promise. */
   #settle(): void {
     drainMicrotasks();
     for (const act of this.#afterwards.splice(0)) act();
@@ -367,7 +367,7 @@ export class ClusterWorld {
   }
 
   /**
-   * Ends all faults, first for a majority, which must store a write, and then for all nodes. Every node must then apply
+   * Ends all injected faults, first for a majority of the nodes, which must store a write, and then for all nodes. Every node must then apply
    * all entries, and no data may be missing.
    */
   #heal(): void {
@@ -393,7 +393,7 @@ export class ClusterWorld {
     this.#until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
   }
 
-  /** Waits until all members have applied all entries. */
+  /** Runs the simulation until all cluster members have applied all log entries. */
   #rest(): void {
     this.#until(
       () => this.#invariants.isSettled(),
@@ -402,12 +402,12 @@ export class ClusterWorld {
     );
   }
 
-  /** Reads all data on every node. Repeats the check after a node has found damage and repaired it from the others. */
+  /** Reads all data on every node. Repeats the check after a node has found damage and repaired it from its peers. */
   #lookAtAll(): void {
     for (let round = 0; round < LOOKS_MAX; round++) {
       const wasWhole = this.live().map((node) => checkNode(this, node));
       if (wasWhole.every(Boolean)) return;
-      // A node that found damage either stops or asks the others for the data.
+      // Give a node that found damage the time to stop or to fetch the data from its peers.
       const untilMs = this.now + MENDING_MS;
       this.#until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
       this.#rest();
@@ -425,7 +425,7 @@ export class ClusterWorld {
     }
   }
 
-  /** Runs the simulation until the reply arrives; undefined if the node found damage or stopped. */
+  /** Runs the simulation until a node's reply arrives. Returns undefined if the node found damage or stopped. */
   wait<T>(node: ClusterNode, answer: T | Promise<T>): T | undefined {
     if (!(answer instanceof Promise)) return answer;
     const done: { readonly value: T | undefined }[] = [];

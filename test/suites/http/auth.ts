@@ -1,4 +1,4 @@
-// Tests of tokens: which requests they allow, and their rate limits.
+// Tests of bearer tokens: which requests they allow, and their rate limits.
 
 import { describe, expect, test } from "bun:test";
 import { type ContractClient, freshName } from "./client.ts";

@@ -32,19 +32,19 @@ export interface CallOptions {
 export interface Reply {
   readonly status: number;
   readonly headers: Headers;
-  /** The body; JSON without its final newline. */
+  /** The reply's body as text. A JSON body is given without its final newline. */
   readonly text: string;
-  /** The parsed body; undefined if it is not JSON. */
+  /** The reply's body parsed as JSON; undefined if it is not JSON. */
   // biome-ignore lint/suspicious/noExplicitAny: a test says by its assertions what is in there.
   readonly json: any;
 }
 
 let topics = 0;
 
-/** A name that no other test uses. */
+/** Returns a name, such as a topic name, that no other test uses. */
 export const freshName = (prefix = "t"): string => `${prefix}.${process.pid}.${++topics}`;
 
-/** Sends requests to one server. */
+/** The HTTP client of the API tests. It sends requests to one server and checks the replies against the OpenAPI document. */
 export class ContractClient {
   readonly url: string;
   readonly #openApi: OpenApi;
@@ -54,7 +54,7 @@ export class ContractClient {
     this.#openApi = openApi;
   }
 
-  /** Loads the OpenAPI document of a server. */
+  /** Creates a client for a server, and loads that server's OpenAPI document. */
   static async connect(url: string): Promise<ContractClient> {
     return new ContractClient(url, new OpenApi(await (await fetch(`${url}/openapi.json`)).json()));
   }
@@ -103,13 +103,13 @@ export class ContractClient {
   async topic(partitions = 2, name = freshName()): Promise<string> {
     const make = () => this.post("/broker/topics", { name, partitions });
     let made = await make();
-    // Some tests set a short time limit for writes, which a busy machine may exceed.
+    // Retry on a timeout: some tests set a short time limit for writes, which a busy machine may exceed.
     while (made.json.error === "timeout") made = await make();
     expect(made.json).toEqual({ ok: true, topic: name, partitions });
     return name;
   }
 
-  /** Appends records to partition 0, one by one. */
+  /** Appends records to partition 0 of a topic, one by one. */
   async produce(topic: string, ...values: readonly (string | Uint8Array)[]): Promise<void> {
     for (const value of values) {
       const reply = await this.post(`/broker/topics/${topic}/produce?partition=0`, value);

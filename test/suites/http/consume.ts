@@ -349,7 +349,7 @@ export function consumeTests(client: () => ContractClient): void {
       expect(groups.map(({ group }: { group: string }) => group).sort()).toEqual([...names].sort());
       const metrics = (await client().get("/metrics", { token: null })).text;
       expect(metrics).not.toContain('say "hi"');
-      // Some clients send names without percent-encoding.
+      // Some clients send non-ASCII group names without percent-encoding.
       expect((await read(topic, "", "équipe")).committed_offset).toBe(0);
     });
 

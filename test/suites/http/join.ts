@@ -146,7 +146,7 @@ export function joinTests(client: () => ContractClient): void {
       expect(all.json.stats.rows).toBe(9);
       expect(once.json.stats.dedupe_once).toBe(true);
       expect(other.json.stats.dedupe_once).toBe(true);
-      // A join of `a` with `b` and one of `b` with `a` together return each pair of records once, also pairs with equal offsets.
+      // Joining topic `a` with `b` and `b` with `a` must together return each pair of records once, also pairs with equal offsets.
       expect(once.json.stats.rows + other.json.stats.rows).toBe(9);
       expect(single.json.stats).toMatchObject({ rows: 2, rows_left_out: 1 });
     });
@@ -248,7 +248,7 @@ export function joinTests(client: () => ContractClient): void {
         ['{"uid":7,"name":"Ann"}', '{"uid":{"int":8},"name":{"string":"Bob"}}', '{"uid":"9"}'],
         ['{"uid":7,"item":"pen"}', '{"uid":8,"item":"cup"}', '{"uid":9,"item":"hat"}'],
       );
-      // The schema itself, the schema as a JSON string, and the same without its outer quotes.
+      // Accepted spellings of a schema: the schema itself, the schema as a JSON string, and that string without its outer quotes.
       const spellings = [
         (text: string) => text,
         (text: string) => JSON.stringify(text),

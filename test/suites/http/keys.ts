@@ -1,4 +1,4 @@
-// Tests of keys over HTTP: compare-and-set, expiry, lists and watches.
+// Tests of the key-value store over HTTP: compare-and-set, expiry, lists and watches.
 
 import { describe, expect, test } from "bun:test";
 import { waitUntil } from "../../support/process/node.ts";
@@ -250,7 +250,7 @@ export function keyTests(client: () => ContractClient): void {
       await put(path, "again");
       await client().call("DELETE", `/kv/${path}`);
       expect((await get(path)).json.expired).toBeUndefined();
-      // The removal of the expired key increased the version, too.
+      // The removal of the expired key also increased the key's version (`cas`).
       expect(made.json.cas).toBe(3);
       expect((await get(`${path}3/meta`)).json).toEqual({ cas: 2, ttl_ms: 0 });
     });
@@ -471,7 +471,7 @@ interface WatchEvent {
   readonly data: { readonly key: string; readonly cas: number; readonly value?: string };
 }
 
-/** Reads events into `into` until it is disposed. */
+/** Opens a watch on the key-value store, and collects its events in `into` until the watch is disposed. */
 async function openWatch(
   url: string,
   path: string,
@@ -494,7 +494,7 @@ async function openWatch(
         for (const block of blocks) if (!block.startsWith(":")) into.push(eventOf(block));
       }
     } catch {
-      // The watch was stopped.
+      // Reading fails when the test stops the watch, which is expected.
     }
   })();
   return {

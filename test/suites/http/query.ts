@@ -158,7 +158,7 @@ export function queryTests(client: () => ContractClient): void {
           `/broker/topics/${topic}/produce?partition=${(n * 2) % 3}`,
           `{"n":${n}}`,
         );
-        // Timestamps have milliseconds, and records with equal ones are ordered by partition.
+        // Pause to get distinct timestamps: they have millisecond resolution, and records with equal ones are ordered by partition.
         await Bun.sleep(3);
       }
       const all = await query(
@@ -394,7 +394,7 @@ export function queryTests(client: () => ContractClient): void {
         client().post("/broker/query?timeout_ms=1", request),
         "limit_exceeded",
       );
-      // More queries than may run at the same time: if they did not end, the last ones would be refused.
+      // Abort more queries than may run at the same time: if aborted queries kept running, the last ones would be refused.
       for (let i = 0; i < 20; i++) {
         const gone = fetch(`${client().url}/broker/query`, {
           method: "POST",

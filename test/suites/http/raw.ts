@@ -1,13 +1,13 @@
 // Sends HTTP/1.1 requests as raw bytes, for requests that no HTTP client would send.
 
-/** The received bytes of a connection. */
+/** What the server sent on a raw connection. */
 export interface RawOutcome {
   readonly text: string;
   readonly wasClosed: boolean;
 }
 
 /**
- * Sends pieces of a request with short pauses, and collects the replies.
+ * Sends pieces of a raw HTTP request with short pauses, and collects the replies.
  * @param isDone Ends the wait as soon as it returns true.
  */
 export async function sendRaw(
@@ -58,5 +58,5 @@ export async function sendRaw(
   return { text, wasClosed };
 }
 
-/** Number of replies in the received text. */
+/** Counts the HTTP/1.1 replies in the received text. */
 export const countReplies = (text: string): number => text.match(/HTTP\/1\.1 \d{3}/g)?.length ?? 0;

@@ -1,4 +1,4 @@
-// Tests of SQL statements: the columns of a table, the records that it has, forms of the reply, errors, and tokens of some topics.
+// Tests of SQL statements: the columns of a table, the records that it has, forms of the reply, errors, and tokens that are limited to some topics.
 
 import { describe, expect, test } from "bun:test";
 import avsc from "avsc";

@@ -11,7 +11,7 @@ interface Pair {
 }
 
 export function streamAnswerTests(client: () => ContractClient): void {
-  /** Creates a topic with one partition and these records. */
+  /** Creates a topic with one partition that contains the given records. */
   async function filled(...records: readonly (string | Uint8Array)[]): Promise<string> {
     const topic = await client().topic(1);
     await client().produce(topic, ...records);
@@ -84,7 +84,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
 
       const json = await join(topic, topic, { dedupe_once: true });
 
-      // The self-join pairs each of the two records with itself, and once with the other.
+      // The self-join pairs each of the two records with itself, and the two records with each other once.
       expect(json.rows).toHaveLength(3);
     });
 
@@ -202,7 +202,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
         min_mixed: 9,
         max_mixed: "10",
       });
-      // Both aggregates skip the text "none", because the field also contains numbers.
+      // Both aggregates of the query skip the text "none", because the aggregated field also contains numbers.
       expect(stats.not_measured).toBe(2);
     });
 

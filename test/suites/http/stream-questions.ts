@@ -1,4 +1,4 @@
-// Options of queries and joins: ordering and limits, parts of the record, lists, more aggregates, filters in joins, and
+// Tests of the options of queries and joins: ordering and limits, parts of the record, lists, more aggregates, filters in joins, and
 // Confluent's framing.
 
 import { describe, expect, test } from "bun:test";

@@ -1,6 +1,6 @@
-// Reads streamed replies.
+// Test helpers that read streamed HTTP replies.
 
-/** Reads a stream until the received text is sufficient, then closes it. */
+/** Reads a streamed HTTP reply until the received text satisfies the caller's condition, then closes the stream. */
 export async function readUntil(
   response: Response,
   isEnough: (text: string) => boolean,

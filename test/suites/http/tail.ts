@@ -1,4 +1,4 @@
-// Tests of tails: streams of records that continue, end and resume.
+// Tests of tailing a topic over HTTP: streams of records that continue, end and resume.
 
 import { describe, expect, test } from "bun:test";
 import { type ContractClient, freshName } from "./client.ts";
@@ -88,7 +88,7 @@ export function tailTests(client: () => ContractClient): void {
       ["lines", "", NDJSON],
       ["raw", "encoding=raw", NDJSON],
     ] as const)("a quiet topic answers at once: %s", async (_form, query, headers) => {
-      // Bun completes the response headers only with the first byte of the body.
+      // A tail of an empty topic must send a byte at once, because Bun completes the response headers only with the body's first byte.
       const response = await open(await client().topic(), query, headers);
       expect((await readUntil(response, (seen) => seen !== "")).length).toBeGreaterThan(0);
     });
@@ -158,7 +158,7 @@ export function tailTests(client: () => ContractClient): void {
       const ended = await reading;
       await client().produce(topic, "new");
 
-      // A client of Server-Sent Events sends the id of the last event.
+      // To resume a stream, a client of Server-Sent Events sends the id of the last event that it received.
       const lastId = ended.match(/id: (\S+)\nevent: end/)?.[1] ?? "";
       for (const id of [lastId, "2", "0"]) {
         const resumed = await open(topic, "", { "last-event-id": id });

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterConfig } from "../../../src/config/mod.ts";
 
-/** A certificate authority in its own directory. */
+/** A certificate authority for tests, with its own directory. */
 export interface CertificateAuthority {
   readonly directory: string;
   /** The certificate files of one node. `authority` is the directory of the CA file, by default the node's own CA. */

@@ -10,7 +10,7 @@ const SHORT_CERTS = join(import.meta.dir, "short-certs.ts");
 const BLOCK = /^```sh\n([\s\S]*?)^```$/gm;
 const NODES = ["node1", "node2", "node3"];
 
-/** The machine with the certificate authority, and the certificate files of three nodes. */
+/** Stands in for the operator's machine with the certificate authority, and for the certificate directories of three nodes. */
 export class CertificateSteps {
   readonly #directory: string;
   readonly #validS: number;
@@ -35,7 +35,7 @@ done`);
     return join(this.#directory, "nodes", node);
   }
 
-  /** Settings of a node: its certificates for other nodes and for clients. */
+  /** The environment variables that configure a node's TLS certificates, for peers and for clients. */
   envOf(node: string): Readonly<Record<string, string>> {
     const place = this.#placeOf(node);
     const [cert, key] = [join(place, `${node}.pem`), join(place, `${node}.key`)];
@@ -49,12 +49,12 @@ done`);
     };
   }
 
-  /** Reads a file of the machine with the certificate authority. */
+  /** Reads a file from the directory that stands in for the certificate authority's machine. */
   read(name: string): string {
     return readFileSync(join(this.#directory, name), "utf8");
   }
 
-  /** Returns the code blocks below a heading. */
+  /** Returns the code blocks below a heading of the documentation on certificates. */
   commandsOf(heading: string): readonly string[] {
     const page = readFileSync(SECRETS, "utf8");
     const section = page.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";

@@ -1,4 +1,4 @@
-// `ayder certs`, but node certificates expire after some seconds. Tests use it to go through a year of renewals in a
+// A variant of `ayder certs` whose node certificates expire after some seconds. Tests use it to go through a year of renewals in a
 // minute. Usage: `bun short-certs.ts SECONDS ARGUMENTS...`.
 
 import { certs } from "../../../src/cli/certs.ts";

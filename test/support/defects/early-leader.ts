@@ -4,7 +4,7 @@
 import { Waiters } from "../../../src/http/waiters.ts";
 import { ClusterTransport } from "../../../src/peers/transport.ts";
 
-/** Delay of messages to the followers, in milliseconds. */
+/** Milliseconds by which the planted bug delays the leader's messages to its followers. */
 const LATE_MS = 30;
 
 process.env["RF_HA_WRITE_CONCERN"] = "1";

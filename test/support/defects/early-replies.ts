@@ -5,10 +5,10 @@ import { UringDisk } from "../../../src/io/uring-disk.ts";
 import { WorkerDisk } from "../../../src/io/worker-disk.ts";
 import type { Disk, DiskCompletion } from "../../../src/log/mod.ts";
 
-/** Milliseconds from the acknowledgement to the write. */
+/** Milliseconds from the planted bug's early acknowledgement until the real disk write. */
 const LATE_MS = 20;
 
-/** Replaces `append` of a disk. Reads wait for delayed writes, so that early replies are the only bug. */
+/** Plants the bug by replacing the disk's `append`. Reads wait for the delayed writes, so that early replies are the only bug. */
 function plant(prototype: Disk): void {
   const early = new WeakMap<Disk, DiskCompletion[]>();
   const written = new WeakMap<Disk, Promise<void>>();

@@ -1,7 +1,7 @@
 // A proxy that makes a correct node look faulty: it drops, repeats or changes data in requests and replies. Tests use it
 // to prove that the checks of a node over HTTP detect such faults.
 
-/** Faults that the proxy can simulate, the most serious first. */
+/** Faults of a node that the fault-injecting proxy can simulate, the most serious first. */
 export const LIES = [
   "drops_a_record",
   "ignores_keys",
@@ -14,17 +14,17 @@ export const LIES = [
 
 export type Lie = (typeof LIES)[number];
 
-/** The field of a page of records that the proxy changes. */
+/** The part of a consume reply that the fault-injecting proxy changes. */
 interface Page {
   readonly messages: unknown[];
 }
 
-/** The proxy changes only pages with at least this number of records. */
+/** The fault-injecting proxy changes only consume replies with at least this many records. */
 const LONG_PAGE = 10;
 
-/** Starts a proxy in front of `url`. */
+/** Starts a proxy in front of the node at `url` that simulates the fault `lie`. */
 export function lyingProxy(url: string, lie: Lie): { readonly url: string; stop(): Promise<void> } {
-  /** The last requested commit of each group. `commits_go_back` reports it even if the node kept a higher offset. */
+  /** Each consumer group's last requested offset commit. The fault `commits_go_back` reports it even if the node kept a higher one. */
   const asked = new Map<string, number>();
   const server = Bun.serve({
     port: 0,

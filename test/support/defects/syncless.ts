@@ -1,11 +1,11 @@
-// Builds the program without any fsync, to prove that a test of lost writes detects it.
+// Builds Ayder without any fsync, to prove that the tests for lost writes detect the missing syncs.
 
 import { join } from "node:path";
 import { temporaryDirectory } from "../disk/real-disk.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 
-/** Per source file: the code of each sync, and its replacement. */
+/** Per source file: the code of each fsync call, and the code that replaces it in the build without syncs. */
 const CUTS: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
   "ffi-uring.ts": [["fsync: 3", "fsync: 0"]],
   "disk-worker.ts": [["fdatasyncSync(descriptor)", "undefined"]],
@@ -27,7 +27,7 @@ export async function syncless(): Promise<
     target: "bun",
     plugins: [{ name: "without-syncs", setup: cut }],
   });
-  // The program loads the worker by the name of its source file.
+  // Ayder loads its disk worker by the name of the source file, so add a stub of that name that imports the bundle.
   await Bun.write(join(path, "disk-worker.ts"), 'import "./disk-worker.js";');
   if (!built.success) throw new Error(built.logs.join("\n"));
   return {

@@ -36,12 +36,12 @@ const DISK_ID = 2n;
 const CONTROL_ID = 3n;
 const IN_HEADER_BYTES = 40;
 const OUT_HEADER_BYTES = 16;
-/** Bytes of the fields of a read or write request, before the data. */
+/** Size in bytes of the fields that precede the data in a FUSE read or write request. */
 const TRANSFER_BYTES = 40;
 const WRITE_BYTES_MAX = 1 << 20;
 const BIG_WRITES = 1 << 5;
 const MAX_PAGES = 1 << 22;
-/** The kernel must not cache pages of the file: after a power cut it would still return the old ones. */
+/** FUSE flag that keeps the kernel from caching the disk file's pages. After a simulated power cut, a cache would return old data. */
 const DIRECT_IO = 1;
 
 const disk = new VolatileDisk(Number(mebibytes) * 2 ** 20);
@@ -85,12 +85,12 @@ function putAttributes(at: number, node: bigint): void {
   out.setUint32(at + 80, 4096, true);
 }
 
-/** Operations that fail, and the duration of a flush. */
+/** Which operations of the simulated disk currently fail, and how long a flush takes. */
 const faults = { read: false, write: false, flush: false };
 let flushMs = 0;
 
 /**
- * Carries out a line that was written to `control`. `now SEED KIND` cuts the power, and `flush SEED KIND` cuts it instead
+ * Runs a command that was written to the FUSE disk's `control` file. `now SEED KIND` cuts the power, and `flush SEED KIND` cuts it instead
  * of the next flush. `fail WHAT` makes every read, write or flush fail, and `slow MS` delays every flush. `on` ends all
  * faults.
  */
@@ -111,7 +111,7 @@ function control(line: string): void {
   if (word === "flush") armed = cut;
 }
 
-/** @returns whether more requests can follow. */
+/** Handles one FUSE request from the kernel. @returns whether more requests can follow. */
 function serve(length: number): boolean {
   const operation = view.getUint32(4, true);
   const unique = view.getBigUint64(8, true);
@@ -212,7 +212,7 @@ for (;;) {
   } catch (error) {
     const { code } = error as { readonly code?: string };
     if (code === "EINTR" || code === "ENOENT" || code === "EAGAIN") continue;
-    // The file system was unmounted.
+    // The FUSE file system was unmounted: stop serving requests.
     break;
   }
   if (length === 0 || !serve(length)) break;

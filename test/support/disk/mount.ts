@@ -12,12 +12,12 @@ export type FileSystem = "tmpfs" | "ext4" | "btrfs";
 
 const MAKE = { ext4: ["mkfs.ext4", "-q", "-m", "0"], btrfs: ["mkfs.btrfs", "-q"] } as const;
 
-/** A mounted file system. */
+/** A small file system that a test has mounted. */
 export interface Mount extends Disposable {
   readonly path: string;
   /** Makes the file system read-only. */
   readonly lock: () => void;
-  /** Blocks every write and sync (`true`), or lets them continue (`false`). */
+  /** Freezes the file system, which blocks every write and sync (`true`), or unfreezes it (`false`). */
   readonly stall: (isStalled: boolean) => void;
 }
 
@@ -61,7 +61,7 @@ export function mount(kind: FileSystem, mebibytes: number): Mount | undefined {
   };
 }
 
-/** Whether this machine can mount file systems of this kind. */
+/** Whether this machine can mount file systems of the type `kind`. */
 export function canMount(kind: FileSystem): boolean {
   const need = `permission to mount ${kind}`;
   if (process.getuid?.() !== 0) return isAvailable(need, false);

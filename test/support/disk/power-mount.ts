@@ -15,26 +15,26 @@ export const hasPowerCuts =
     process.getuid?.() === 0 && existsSync("/dev/fuse") && existsSync("/dev/loop-control"),
   ) && hasTools("mkfs.ext4", "losetup");
 
-/** What the disk lost in all power cuts. */
+/** The unflushed data that a simulated disk has lost in all its power cuts. */
 interface Losses {
   readonly flushes: number;
   readonly lostWrites: number;
   readonly lostBytes: number;
 }
 
-/** A file system that can be mounted again after a power cut. */
+/** A file system that can be mounted again after a simulated power cut. */
 export interface PowerMount extends AsyncDisposable {
-  /** Directory for the data of nodes. */
+  /** The directory on the mounted file system in which nodes keep their data. */
   readonly path: string;
-  /** Cuts the power now or instead of the next flush. All later requests to the disk fail. */
+  /** Cuts the simulated disk's power, now or instead of its next flush. All later requests to the disk fail. */
   readonly cut: (when: "now" | "flush", kind: Cut, seed: number) => void;
-  /** Makes every later read, write or flush fail. */
+  /** Makes every later read, write or flush of the simulated disk fail. */
   readonly fail: (what: "read" | "write" | "flush") => void;
-  /** Makes every later flush take this long. */
+  /** Makes every later flush of the simulated disk take `milliseconds`. */
   readonly slow: (milliseconds: number) => void;
-  /** Ends failures and delays, and keeps the data. */
+  /** Ends the simulated disk's injected failures and delays, and keeps its data. */
   readonly mend: () => void;
-  /** Turns the power on and mounts the file system again. All processes that used it must have ended. */
+  /** Restores the simulated disk's power and remounts its file system. All processes that used the file system must have exited. */
   readonly restore: () => Promise<void>;
   /** Unmounts the file system and deletes its disk. Returns what the disk lost in power cuts. */
   readonly end: () => Promise<Losses>;
@@ -63,7 +63,7 @@ async function unmount(path: string): Promise<void> {
   mkdirSync(path);
 }
 
-/** Creates an empty file system on its own disk. */
+/** Creates an empty file system on its own simulated disk, whose power a test can cut. */
 export async function powerMount(mebibytes: number): Promise<PowerMount> {
   const { path: root, clean } = temporaryDirectory();
   const below = join(root, "disk");

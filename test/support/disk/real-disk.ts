@@ -1,4 +1,4 @@
-// Real disks in temporary directories, for the tests of the Disk port.
+// The real disk backends on temporary directories, for the tests of the `Disk` interface.
 
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +12,7 @@ export function temporaryDirectory(): { readonly path: string; readonly clean: (
   return { path, clean: () => rmSync(path, { recursive: true, force: true }) };
 }
 
-/** Opens a disk of this kind. @throws Error if this machine does not support it. */
+/** Opens the io_uring or the worker-thread disk backend. @throws Error if this machine does not support that backend. */
 export async function realDisk(prefer: "uring" | "worker"): Promise<DiskUnderTest> {
   const { path, clean } = temporaryDirectory();
   const { disk, reason } = await openDisk(path, { prefer });
@@ -21,7 +21,7 @@ export async function realDisk(prefer: "uring" | "worker"): Promise<DiskUnderTes
     disk,
     step: () => undefined,
     makeFullFile: (name) => symlinkSync("/dev/full", join(path, name)),
-    // Address 0 is not mapped, so a read there fails.
+    // Reading `/proc/self/mem` at position 0 fails, because address 0 is not mapped.
     makeUnreadableFile: (name) => symlinkSync("/proc/self/mem", join(path, name)),
     clean,
   };

@@ -16,11 +16,11 @@ export class VolatileDisk {
   /** Totals over all power cuts: the number of unflushed writes, and how many of their bytes were lost. */
   readonly lost = { writes: 0, bytes: 0 };
   flushes = 0;
-  /** The content that reads return. */
+  /** The disk content that reads return, including unflushed writes. */
   readonly #present: Uint8Array;
-  /** The content that survives a power cut. */
+  /** The flushed disk content, which survives a power cut. */
   readonly #medium: Uint8Array;
-  /** Writes since the last flush, in order. */
+  /** The disk's write cache: all writes since the last flush, in order. */
   #cached: { readonly position: number; readonly bytes: Uint8Array }[] = [];
 
   constructor(bytes: number) {
@@ -34,7 +34,7 @@ export class VolatileDisk {
     return this.#cached.length;
   }
 
-  /** Returns a view of the content. A later write changes it. */
+  /** Returns a view of the disk's content, not a copy: a later write changes the returned bytes. */
   read(position: number, count: number): Uint8Array {
     return this.#present.subarray(position, position + count);
   }
@@ -44,14 +44,14 @@ export class VolatileDisk {
     this.#cached.push({ position, bytes: bytes.slice() });
   }
 
-  /** Makes all earlier writes durable. */
+  /** Flushes the disk's write cache, which makes all earlier writes durable. */
   flush(): void {
     for (const { position, bytes } of this.#cached) this.#medium.set(bytes, position);
     this.#cached = [];
     this.flushes += 1;
   }
 
-  /** Cuts the power: reads then return only what survived. */
+  /** Simulates a power cut: afterwards, reads return only the data that survived. */
   cut(kind: Cut, random: Prng): void {
     const cached = this.#cached;
     this.#cached = [];
@@ -69,7 +69,10 @@ export class VolatileDisk {
     }
   }
 
-  /** Whether a sector survives. @param behind Position of its write relative to the torn write; negative: earlier. */
+  /**
+   * Whether an unflushed sector survives a power cut.
+   * @param behind Position of the sector's write relative to the torn write; negative: earlier.
+   */
   #isKept(kind: Cut, behind: number, random: Prng): boolean {
     if (kind === "some sectors") return random.chance(0.5);
     if (kind === "a torn beginning") return behind < 0 || (behind === 0 && random.chance(0.5));

@@ -1,4 +1,4 @@
-// Parsers of stored data: segments, archives, indexes, state files, the manifest, Raft state slots, backups and whole data
+// Fuzz targets for the parsers of stored data: segments, archives, indexes, state files, the manifest, Raft state slots, backups and whole data
 // directories. No parser may accept damaged data that a checksum covers.
 
 import { FatalError } from "../../../src/lib/fatal.ts";
@@ -82,7 +82,7 @@ function refused(error: unknown): boolean {
 
 const same = (left: Uint8Array, right: Uint8Array): boolean => Buffer.compare(left, right) === 0;
 
-/** Entries of a segment by index. */
+/** Reads the log entries of a segment file, keyed by log index. */
 function entriesOf(files: ByteFiles, name: string): Map<number, string> {
   const header = decodeSegmentHeader(files.bytesOf(name).subarray(0, SEGMENT_DATA_START));
   const entries = new Map<number, string>();
@@ -98,7 +98,7 @@ function entriesOf(files: ByteFiles, name: string): Map<number, string> {
     name,
     { salt: header.salt, from: SEGMENT_DATA_START, end, chain: from },
     (bytes, _, at, { index, dataBytes, commandBytes }) => {
-      // The padding after an entry, up to a multiple of eight bytes, has no checksum.
+      // Ignore the padding after a log entry, up to a multiple of eight bytes: no checksum covers it.
       const end = at + ENTRY_HEADER_BYTES + dataBytes + commandBytes;
       entries.set(index, Buffer.from(bytes.subarray(at, end)).toString("base64"));
     },
@@ -167,7 +167,7 @@ function restored(bytes: Uint8Array): boolean {
   }
 }
 
-/** A backup with valid checksums and a random header or random data. */
+/** Creates a backup with valid checksums, but with a random header or random data. */
 function madeUp(random: Parameters<ParserTarget["run"]>[1]): Uint8Array {
   const text = Buffer.from(BACKUP).toString(
     "latin1",
@@ -177,7 +177,7 @@ function madeUp(random: Parameters<ParserTarget["run"]>[1]): Uint8Array {
   const head = JSON.parse(text) as BackupHead;
   const spoiled = random.chance(0.7) ? ((spoilValue(random, head) ?? {}) as BackupHead) : head;
   const writer = new BackupWriter();
-  // `toJSON` makes the writer serialize the changed header.
+  // `toJSON` makes the backup writer serialize the damaged header instead of the valid one.
   const pieces = [writer.head(Object.assign({ ...head }, { toJSON: () => spoiled }))];
   let parts: ReturnType<typeof partsOf> = [];
   try {
@@ -195,7 +195,7 @@ function madeUp(random: Parameters<ParserTarget["run"]>[1]): Uint8Array {
   return new Uint8Array(Buffer.concat(pieces));
 }
 
-/** All parsers of stored data. */
+/** The fuzz targets for all parsers of data on disk. */
 export const DISK_TARGETS: readonly ParserTarget[] = [
   {
     name: "segments",

@@ -1,12 +1,13 @@
-// Requests with wrong or ambiguous framing. Where two servers could disagree about the end of a request, its body contains a
+// HTTP requests with wrong or ambiguous framing. Where two servers could disagree about the end of a request, its body contains a
 // second request that appends a record. If the record is stored, the node is open to request smuggling.
 
-/** A malformed or unusual request. */
+/** A malformed or unusual HTTP request that the fuzzer sends. */
 export interface Shape {
   readonly name: string;
-  /** How the node must react. `closed`: it closes the connection, with or without an error. `waits`: it waits for more bytes. */
+  /** How the node must react to a malformed request. `closed`: close the connection, with or without an error. `waits`: await bytes. */
   readonly wanted: "closed" | "waits" | "anything";
   /**
+   * Builds the malformed HTTP request.
    * @param inner A complete request that the node must not execute.
    * @param echo The path of a request without effect whose reply repeats the path.
    */
@@ -18,7 +19,7 @@ const GET = "GET ECHO HTTP/1.1\r\nHost: node\r\n";
 const CHUNKED = "Transfer-Encoding: chunked\r\n";
 const UPGRADE = `${GET}Connection: Upgrade`;
 
-/** Chunked bodies, sent after the request line and `CHUNKED`. The smuggled request follows each of them. */
+/** Chunked HTTP bodies that try to smuggle a second request, which follows each. They are sent after the request line and `CHUNKED`. */
 const CHUNKS = {
   "chunks and a length": "Content-Length: 5\r\n\r\n0\r\n\r\n",
   "a chunk size of letters": "\r\nzz\r\n",
@@ -31,7 +32,7 @@ const CHUNKS = {
   "a request as trailer": "\r\n1\r\na\r\n0\r\n",
 };
 
-/** Headers that make the length of the body wrong or ambiguous. `SIZE` is the length of the smuggled request, which follows. */
+/** HTTP headers that make the length of the body wrong or ambiguous. `SIZE` is the length of the smuggled request, which follows. */
 const HEADERS = {
   "two lengths": "Content-Length: 0\r\nContent-Length: SIZE",
   "two lengths, the longer first": "Content-Length: SIZE\r\nContent-Length: 0",
@@ -50,7 +51,7 @@ const HEADERS = {
   "a header without a colon": "Nothing\r\nContent-Length: 0, 1",
 };
 
-/** Transfer codings that are not allowed. A length, an empty chunk and the smuggled request follow. */
+/** HTTP transfer codings that are not allowed. Each is followed by a length, an empty chunk and a smuggled request. */
 const CODINGS = {
   "a folded header": "\r\n chunked",
   "an unknown coding": " xchunked",
@@ -112,7 +113,7 @@ const shapes = (
         .replace("INNER", () => inner),
   }));
 
-/** All malformed and unusual requests. */
+/** All malformed and unusual HTTP requests that the fuzzer sends. */
 export const SHAPES: readonly Shape[] = [
   ...shapes("closed", {
     "a length and chunks": `${POST}Content-Length: BODY\r\n${CHUNKED}\r\n0\r\n\r\nINNER`,

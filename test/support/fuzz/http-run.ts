@@ -12,7 +12,7 @@ import { demand, storedRecords } from "./stored-records.ts";
 import { FUZZ_TOPICS, spoilBytes } from "./values.ts";
 import { Wire } from "./wire.ts";
 
-/** Tokens of the node: `fuzz` may access only the topics of the fuzzer, `whole` and `canary` everything. */
+/** Bearer tokens of the fuzzed node: `fuzz` may access only the fuzzer's topics, `whole` and `canary` may access everything. */
 export const FUZZ_SETTINGS: Readonly<Record<string, string>> = {
   RF_BEARER_TOKENS: "fuzz@admin=fuzz.*,whole,canary",
   RF_HTTP_ADDR: "127.0.0.1:0",
@@ -48,14 +48,14 @@ export interface FuzzOutcome extends ResourceUse {
   readonly slowest: { readonly ms: number; readonly request: string };
 }
 
-/** Timeout of a reply, long enough for a busy machine. */
+/** How long the HTTP fuzzer waits for a reply: long enough for a busy machine. */
 const ANSWER_MS_MAX = 30_000;
-/** Timeout of a reply to bytes that may not form a complete request. */
+/** How long the HTTP fuzzer waits for a reply to damaged bytes, which may not form a complete request. */
 const SPOILED_MS_MAX = 25;
 const PROGRESS_REQUESTS = 50_000;
 const ONCE = "fuzz.once";
 const SMUGGLED = "fuzz.smuggled";
-/** Number of requests after which every route was called once, so that later memory growth counts. */
+/** Number of warm-up requests, after which the fuzzer has called every route. Only later memory growth of the node counts. */
 const WARM_REQUESTS = 3000;
 
 export async function runHttpFuzz(options: FuzzOptions): Promise<FuzzOutcome> {
@@ -69,7 +69,7 @@ class Run {
   readonly #port: number;
   readonly #random: Prng;
   readonly #shapes = new Map<string, string>();
-  /** Records sent to the topic `fuzz.once`: the unique value of each, and the offset in its reply. */
+  /** The records that the fuzzer sent to the topic `fuzz.once`: the unique value of each, and the offset in its reply. */
   readonly #once = new Map<string, number | undefined>();
   #requests = 0;
   #slowest = { ms: 0, request: "" };
@@ -205,7 +205,7 @@ class Run {
       shape.name,
       `${statuses} ${wire.isClosed ? "closed" : isSettled ? "open" : "waits"}`.trim(),
     );
-    // The server may refuse a request before its body arrives, and refuse the body again as an invalid request. Then it
+    // The server may refuse a request before its body arrives, and refuse the body again as an invalid request. Then the server
     // must not read any further.
     const last = wire.replies.at(-1);
     if (wire.replies.length > 1 && (last?.body !== "" || !(await wire.settled(3, ANSWER_MS_MAX))))
@@ -213,7 +213,7 @@ class Run {
     wire.close();
   }
 
-  /** Sends several requests at once. The node must answer in order or close the connection. */
+  /** Pipelines several requests on one connection. The node must answer in order or close the connection. */
   async #pipeline(random: Prng, drawer: Requests): Promise<void> {
     const count = 2 + random.below(4);
     this.#requests += count;
@@ -256,7 +256,7 @@ class Run {
     wire.close();
   }
 
-  /** Closes the connection within a request or before the reply. */
+  /** Aborts a request: closes the connection in the middle of the request, or before the reply. */
   async #abort(random: Prng, drawer: Requests): Promise<void> {
     this.#requests += 1;
     const request = random.chance(0.5) ? this.#produceOnce(drawer) : drawer.any();

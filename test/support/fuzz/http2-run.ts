@@ -31,12 +31,12 @@ export interface Http2FuzzOptions {
 export interface Http2FuzzOutcome extends ResourceUse {
   readonly faults: readonly string[];
   readonly stories: number;
-  /** Number of header blocks from the node; most are replies. */
+  /** Number of HTTP/2 header blocks that the node sent. Most of them start a reply. */
   readonly replies: number;
   /** Number of stored records that fuzzed connections sent. */
   readonly records: number;
   readonly canaryRecords: number;
-  /** Number of requests of the correct HTTP/2 client. */
+  /** Number of requests of the well-behaved HTTP/2 client that runs next to the fuzzer. */
   readonly neighbourRequests: number;
   readonly readyMsMax: number;
   readonly elapsedMs: number;
@@ -48,7 +48,7 @@ const STORY_MS_MAX = 150;
 const ANSWER_MS_MAX = 30_000;
 const PAUSE_MS = 10;
 const PROGRESS_STORIES = 1000;
-/** Number of fuzzed connections after which buffers and caches are full, so that later memory growth counts. */
+/** Number of warm-up connections, after which the fuzzed node's buffers and caches are full. Only later memory growth counts. */
 const WARM_STORIES = 200;
 
 export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2FuzzOutcome> {
@@ -70,7 +70,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
           stories += 1;
           if (stories % PROGRESS_STORIES === 0)
             options.progress?.(`${stories} stories, ${replies} replies, ${resident(pid)} MiB`);
-          // `+= await` would overwrite what other workers add during the wait.
+          // Await the count first: `replies += await …` would overwrite what other workers add during the wait.
           const count = await runScript(port, drawer.next(), drawer.random, replies < stories / 20);
           replies += count;
         }
@@ -101,9 +101,9 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
 }
 
 /**
- * Sends a sequence of frames on a new connection, and reads replies for a while or not at all.
- * @param isPatient The client waits ten times as long, because earlier clients left before a slow node had answered.
- * @returns the number of header blocks.
+ * Sends a sequence of HTTP/2 frames on a new connection, and reads replies for a while or not at all.
+ * @param isPatient Whether the client waits ten times as long, because earlier clients left before a slow node had answered.
+ * @returns the number of header blocks received.
  */
 async function runScript(
   port: number,
@@ -145,7 +145,7 @@ async function runScript(
   return counter.headers;
 }
 
-/** Counts the header blocks in the bytes of a server. */
+/** Counts the HTTP/2 header blocks in the bytes that a server sends. */
 class FrameCounter {
   headers = 0;
   #head: number[] = [];
@@ -225,7 +225,7 @@ async function checkStored(
 ): Promise<number> {
   const seen = new Set<string>();
   for await (const { value } of storedRecords(url, "whole", TOPIC, (text) => oracle.fault(text))) {
-    // Skip values that the fuzzer did not generate: they come from requests whose bytes were damaged.
+    // Skip record values that the fuzzer did not generate: they come from requests whose bytes were damaged.
     if (!drawers.some(({ markers }) => markers.has(value))) continue;
     if (seen.has(value)) oracle.fault(`${value} ran twice`);
     seen.add(value);

@@ -1,11 +1,11 @@
-// HTTP/2 connections that break the protocol or use it in unusual ways: floods, endless or growing header blocks,
+// Scripts for fuzzed HTTP/2 connections that break the protocol or use it in unusual ways: floods, endless or growing header blocks,
 // overflowing windows, meaningless frames. Each one depends on the seed, and some are also damaged or cut off.
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import { FLAG, FRAME, frame, SETTING, WINDOW_MAX } from "../../../src/load/http2-frames.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
-/** The frames that one fuzzed connection sends. */
+/** The frames that one fuzzed HTTP/2 connection sends. */
 export interface Http2Story {
   readonly name: string;
   readonly bytes: Uint8Array;
@@ -32,7 +32,7 @@ const PATHS = [
 ];
 
 type Field = readonly [name: string, value: string];
-/** Creates the frames after the preface and the settings. */
+/** Creates the frames that a fuzzed HTTP/2 connection sends after its preface and settings. */
 type Teller = (draw: Http2Stories) => readonly Uint8Array[];
 
 /** HPACK integer with a prefix of `prefixBits` bits, RFC 7541 §5.1. */
@@ -48,7 +48,7 @@ function integer(value: number, prefixBits: number, above = 0): number[] {
 const text = (value: string): Uint8Array =>
   Buffer.concat([Buffer.from(integer(value.length, 7)), Buffer.from(value, "latin1")]);
 
-/** An HPACK literal. With `isAdded`, the receiver adds it to its table. */
+/** Encodes a header as an HPACK literal. With `isAdded`, the receiver adds the header to its dynamic table. */
 const literal = ([name, value]: Field, isAdded = false): Uint8Array =>
   Buffer.concat([Buffer.from([isAdded ? 0x40 : 0]), text(name), text(value)]);
 
@@ -81,7 +81,7 @@ const times = (count: number, make: (i: number) => Uint8Array): readonly Uint8Ar
 
 const PRODUCE = "/broker/topics/fuzz.http2/produce?partition=0";
 const ALL = FLAG.endHeaders | FLAG.endStream;
-/** The headers of a produce request whose body follows. */
+/** The HTTP/2 headers of a produce request whose body follows. */
 const opened = (stream: number, ...more: readonly Field[]): Uint8Array =>
   headers(stream, request("POST", PRODUCE, ...more), FLAG.endHeaders);
 
@@ -250,10 +250,10 @@ const TELLERS: Readonly<Record<string, Teller>> = {
 
 export const STORY_NAMES: readonly string[] = Object.keys(TELLERS);
 
-/** Generates the frames of fuzzed connections. */
+/** Generates the frames of fuzzed HTTP/2 connections. */
 export class Http2Stories {
   readonly random: Prng;
-  /** Bodies of produce requests; each is unique. */
+  /** The bodies of all produce requests that the fuzzer has generated. Each body is unique. */
   readonly markers = new Set<string>();
 
   constructor(random: Prng) {
@@ -286,7 +286,7 @@ export class Http2Stories {
     return Buffer.concat([opened(stream, ...(this.chance(0.5) ? [length] : [])), body]);
   }
 
-  /** A request whose reply comes late or never. */
+  /** The frames of an HTTP/2 request whose reply comes late or never. */
   waiting(stream: number): Uint8Array {
     const paths = PATHS.filter((path) => path.includes("http2"));
     return headers(stream, request("GET", oneOf(this.random, paths)), ALL);

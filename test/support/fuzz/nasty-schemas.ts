@@ -7,13 +7,13 @@ import type { ErrorCode } from "../../../src/model/errors.ts";
 import { recordBudget, TapWriter } from "../../../src/streams/decode/avro-tap.ts";
 import { oneOf } from "./values.ts";
 
-/** A schema and a record that a node must refuse. */
+/** A malicious schema with a record, which a node must refuse to decode. */
 export interface NastyCase {
   readonly name: string;
-  /** The decoding options of the request. */
+  /** The decoding options of the query that reads the malicious record. */
   readonly decode: object;
   readonly record: Uint8Array;
-  /** The error codes with which the node may refuse this case. */
+  /** The error codes with which the node may refuse the malicious schema or record. */
   readonly errors: readonly ErrorCode[];
 }
 
@@ -33,14 +33,14 @@ const recordOf = (fields: readonly Field[], name = "R"): object => ({
   fields,
 });
 
-/** Bytes in Avro's binary encoding. */
+/** Returns the bytes that `write` produces in Avro's binary encoding. */
 function avro(write: (to: TapWriter) => void): Uint8Array {
   const to = new TapWriter(recordBudget(0));
   write(to);
   return to.view().slice();
 }
 
-/** Each level has several fields of the level below, so that the number of values grows with `width ** depth`. */
+/** Creates a nested Avro schema that decodes to `width ** depth` values: each level has `width` fields of the level below. */
 export function doublingSchema(depth: number, hasDefaults: boolean, width = 2): object {
   let below: Schema = recordOf([], "R0");
   for (let level = 1; level <= depth; level++) {
@@ -55,7 +55,7 @@ export function doublingSchema(depth: number, hasDefaults: boolean, width = 2): 
   return below as object;
 }
 
-/** An Avro container file with one block. */
+/** Creates an Avro container file with one block. */
 export function avroFile(
   schema: Schema,
   objects: number,

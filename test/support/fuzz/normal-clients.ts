@@ -8,7 +8,7 @@ const TOPIC = "canary";
 export const READY_MS_MAX = 5000;
 const PAUSE_MS = 15;
 
-/** Runs all normal clients until `stop` is called. */
+/** Runs the well-behaved clients next to the fuzzer until `stop` is called. */
 export class Canary {
   readyMsMax = 0;
   written = 0;
@@ -25,14 +25,14 @@ export class Canary {
     this.#running = Promise.all([this.#write(), this.#read(), this.#count(), this.#ready()]);
   }
 
-  /** Creates the topic and starts the clients. */
+  /** Starts the well-behaved clients that run next to the fuzzer, after creating their topic. */
   static async start(url: string, oracle: FuzzOracle): Promise<Canary> {
     const made = await ask(url, "/broker/topics", "POST", `{"name":"${TOPIC}","partitions":1}`);
     if (made.status !== 200) throw new Error(`Cannot make ${TOPIC}: ${made.text}`);
     return new Canary(url, oracle);
   }
 
-  /** Stops the clients and reads all records again. */
+  /** Stops the well-behaved clients that run next to the fuzzer, and reads all their records again. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#running;

@@ -27,11 +27,11 @@ export interface ParserOutcome {
   readonly growthMebibytes: number;
 }
 
-/** Timeout of one input on a busy machine. Endless loops and quadratic algorithms exceed it. */
+/** Time limit for parsing one fuzzed input, even on a busy machine. Endless loops and quadratic algorithms exceed it. */
 const CASE_MS_MAX = 10_000;
 const FAULTS_MAX = 20;
 
-/** Runs `cases` inputs, spread over all targets. The same seed creates the same inputs. */
+/** Fuzzes the parsers with `cases` inputs, spread over all parsers. The same seed creates the same inputs. */
 export function runParserFuzz(
   targets: readonly ParserTarget[],
   options: {
@@ -85,7 +85,7 @@ const shown = (bytes: Uint8Array): string =>
 const stackOf = (error: unknown): string =>
   error instanceof Error ? (error.stack ?? "").split("\n").slice(1, 6).join("\n") : "";
 
-/** Boundary values for lengths, counts and positions. */
+/** Boundary values that the fuzzer uses for lengths, counts and positions. */
 const EDGES = [
   0, 1, 2, 127, 128, 255, 256, 0x7f_ff_ff_ff, 0x80_00_00_00, 0xff_ff_ff_ff, 4096, 65_535,
 ];

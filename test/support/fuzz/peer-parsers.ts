@@ -1,4 +1,4 @@
-// Parsers of data from other nodes: the handshake, frames, Raft and cluster messages, commands and records.
+// Fuzz targets for the parsers of data from other nodes: the handshake, frames, Raft and cluster messages, commands and records.
 
 import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
 import { CHAIN_START } from "../../../src/log/format/segment.ts";
@@ -89,7 +89,7 @@ const input = (nodeId: string): HandshakeInput => ({
   isExpected: () => true,
 });
 
-/** All bytes that a valid handshake sends to the listener, and all bytes that it sends to the dialler. */
+/** All bytes that a valid peer handshake sends to the accepting node, and all bytes that it sends to the connecting node. */
 function handshakeBytes(): readonly [Uint8Array, Uint8Array] {
   const dialler = new DiallerHandshake(input("a"), "b");
   const listener = new ListenerHandshake(input("b"));
@@ -114,7 +114,7 @@ function handshakeBytes(): readonly [Uint8Array, Uint8Array] {
 
 const [toListener, toDialler] = handshakeBytes();
 
-/** Sends bytes to one side of a handshake. Only the unchanged bytes may complete it. */
+/** A fuzz target for one side of the handshake between two nodes. Only the unchanged bytes may complete the handshake. */
 function handshakes(
   name: string,
   whole: Uint8Array,
@@ -154,7 +154,7 @@ function frames(): Uint8Array {
   return new Uint8Array(Buffer.concat(wire));
 }
 
-/** All parsers of data from other nodes. */
+/** The fuzz targets for all parsers of data from other nodes. */
 export const WIRE_TARGETS: readonly ParserTarget[] = [
   {
     name: "peer messages",

@@ -5,7 +5,7 @@ import { ERROR_CODES, type ErrorCode } from "../../../src/model/errors.ts";
 import { type FuzzRequest, MARKER } from "./requests.ts";
 import type { WireReply } from "./wire.ts";
 
-/** Status codes of replies without a body, from the HTTP server itself. The connection then ends. */
+/** Status codes that Bun's HTTP server itself sends, without a body. The server then closes the connection. */
 const BARE = new Set([400, 413, 414, 417, 431, 501, 505]);
 /** 5xx errors that a healthy but busy single node may return. */
 const MAY_FAIL: ReadonlySet<string> = new Set([
@@ -18,19 +18,19 @@ const MAY_FAIL: ReadonlySet<string> = new Set([
 /** Errors whose message may quote stored records, and therefore data from other requests. */
 const SHOWS_STORED: ReadonlySet<string> = new Set(["undecodable_record"]);
 
-/** Counts replies by status and collects faults. */
+/** Counts the replies to fuzzed requests by HTTP status, and collects the faults found in them. */
 export class FuzzOracle {
   readonly faults: string[] = [];
   readonly statuses = new Map<string, number>();
   replies = 0;
 
-  /** Adds a fault. Only the first 50 are kept. */
+  /** Records a fault that the fuzzer found. Only the first 50 are kept. */
   fault(text: string): void {
     if (this.faults.length < 50) this.faults.push(text.slice(0, 2000));
   }
 
   /**
-   * Checks one reply.
+   * Checks that a reply to a fuzzed request has a documented format and belongs to its request.
    * @param request The request of this reply; undefined if it is unknown, for example after damaged bytes.
    */
   judge(reply: WireReply, request: FuzzRequest | undefined, context: string): void {
@@ -57,7 +57,7 @@ export class FuzzOracle {
       complain("an error that does not parse");
       return;
     }
-    // Replies of `/ready` have their own format.
+    // Replies of `/ready` have their own format, not the common format of errors.
     if (fields["ready"] === false) return;
     const { ok, error, message, docs } = fields;
     this.#count(`${status} ${String(error)}`);

@@ -1,5 +1,5 @@
-// Creates requests from the served OpenAPI document: every route, with parameters, bodies and headers that are valid,
-// extreme or damaged. Each request contains a unique marker and lists the errors that must repeat it.
+// Creates the HTTP fuzzer's requests from the served OpenAPI document: every route, with parameters, bodies and headers that are valid,
+// extreme or damaged. Each request contains a unique marker and lists the errors that must echo it.
 
 import { gzipSync } from "node:zlib";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -28,13 +28,13 @@ export interface FuzzRoute {
   readonly isOpen: boolean;
 }
 
-/** A request as bytes, with what its reply may contain. */
+/** A fuzzed HTTP request as bytes, with what its reply may contain. */
 export interface FuzzRequest {
   readonly method: string;
   /** Path and query string of the request. */
   readonly target: string;
   readonly bytes: Uint8Array;
-  /** Unique text; no reply to another request may contain it. */
+  /** A unique text in this fuzzed request. No reply to another request may contain it. */
   readonly marker: string;
   /** Errors whose message must contain the request's unique text (`marker`). */
   readonly echoes: readonly string[];
@@ -56,7 +56,7 @@ interface Document {
 /** All routes of an OpenAPI document. */
 export function routesOf(document: unknown): readonly FuzzRoute[] {
   const { paths, components } = document as Document;
-  // Expand a schema only to a limited depth, because schemas can be recursive.
+  // Expand an OpenAPI schema only to a limited depth, because schemas can be recursive.
   const whole = (schema: unknown, depth = 0): unknown => {
     if (typeof schema !== "object" || schema === null) return schema;
     if (Array.isArray(schema)) return schema.map((item) => whole(item, depth));
@@ -88,7 +88,7 @@ export function routesOf(document: unknown): readonly FuzzRoute[] {
 /** Matches the unique texts (markers) that identify fuzzed requests. */
 export const MARKER = /q\d+q\d+q/g;
 
-/** Routes that affect the whole node. Dangerous requests to them get the token `fuzz`, which has no access. */
+/** Routes that affect the whole node. The fuzzer sends dangerous requests to them with the token `fuzz`, which has no access. */
 const WHOLE_NODE = /^\/(admin\/(?!sealed\/gc)|ha\/)/;
 /** Routes with large constant replies; the fuzzer rarely calls them. */
 const LARGE = /^\/(swagger|openapi|docs|admin\/backup)/;
@@ -113,7 +113,7 @@ export class Requests {
     return `q${this.#seed}q${++this.#count}q`;
   }
 
-  /** Creates a request to any route. */
+  /** Creates a fuzzed request to a random route. */
   any(): FuzzRequest {
     const route = oneOf(this.#random, this.#routes);
     return LARGE.test(route.path) && this.#random.chance(0.9) ? this.any() : this.to(route);
@@ -136,7 +136,7 @@ export class Requests {
     return this.#finish("POST", target, marker, [], Buffer.from(marker));
   }
 
-  /** Creates a request to a route. */
+  /** Creates a fuzzed request to the given route. */
   to(route: FuzzRoute): FuzzRequest {
     const random = this.#random;
     const marker = this.marker();
@@ -260,13 +260,13 @@ const NASTY_HEADERS = [
   'a,b;c="d',
 ];
 
-/** Whether a parameter could make the fuzzer wait for a long time. */
+/** Whether a request parameter sets a wait time, which could block the fuzzer for long. */
 const isLong = (name: string, path: string): boolean =>
   name === "wait_ms" || (name === "timeout_ms" && path.includes("consume"));
 
 const plain = (text: string): string => text.replace(/[\s#]/g, "+");
 
-/** Encodes a body in chunks, some with extensions. */
+/** Encodes an HTTP body with chunked transfer coding. Some chunks get extensions. */
 function chunks(random: Prng, body: Uint8Array): Uint8Array[] {
   const pieces: Uint8Array[] = [];
   for (let at = 0; at < body.length; ) {

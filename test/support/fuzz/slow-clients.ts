@@ -8,13 +8,13 @@ const AUTH = "Host: node\r\nAuthorization: Bearer fuzz\r\n";
 const BYTE_MS = 40;
 const LIFETIME_MS_MAX = 4000;
 
-/** Requests of clients that send byte by byte. */
+/** The HTTP requests that slow clients send byte by byte. */
 const SLOW = [
   `GET /health HTTP/1.1\r\n${AUTH}X: ${"slow".repeat(100)}`,
   `POST /broker/topics/fuzz.slow/produce HTTP/1.1\r\n${AUTH}Content-Length: 9000\r\n\r\nslow`,
   `POST /broker/commit HTTP/1.1\r\n${AUTH}Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n`,
 ];
-/** Requests of clients that do not read the reply. */
+/** The HTTP requests of slow clients that never read the reply. */
 const DEAF = [
   `GET /broker/consume/fuzz.big/g/0?offset=0&limit=1000 HTTP/1.1\r\n${AUTH}\r\n`,
   `GET /broker/tail/fuzz.big/0?offset=0 HTTP/1.1\r\n${AUTH}\r\n`,
@@ -27,7 +27,7 @@ const KINDS = [
   ...DEAF.map((head) => ({ head, isSlow: false, isDeaf: true })),
 ];
 
-/** Keeps `count` slow clients running until `stop` is called. */
+/** Keeps `count` slow HTTP clients running next to the fuzzer until `stop` is called. */
 export class SlowClients {
   started = 0;
   readonly #port: number;
@@ -41,7 +41,7 @@ export class SlowClients {
     this.#running = Promise.all(Array.from({ length: count }, () => this.#live()));
   }
 
-  /** Waits until all clients have ended. */
+  /** Stops the slow clients and waits until all have ended. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#running;

@@ -1,4 +1,4 @@
-// Requests of the fuzzers that must succeed, and the records that the node stored during a run.
+// Helpers of the HTTP fuzzers: send requests that must succeed, and read the records that the node stored during a run.
 
 interface Page {
   readonly messages: readonly { readonly offset: number; readonly value: string }[];

@@ -1,4 +1,4 @@
-// Parsers of text from users: JSON, NDJSON, query strings, schemas and their records, tokens, node lists, configuration
+// Fuzz targets for the parsers of text from users: JSON, NDJSON, query strings, schemas and their records, tokens, node lists, configuration
 // files.
 
 import { isDeepStrictEqual } from "node:util";
@@ -76,7 +76,7 @@ function schemas(name: string, type: "avro" | "proto", texts: readonly string[])
       };
       const decoder = new Decoders(inflate).get(spec, "decode");
       if (!decoder.ok) {
-        // These errors are allowed: the request has to name the message type and provide imported files.
+        // A decoder may refuse a fuzzed schema with these errors: a request has to name the message type and provide imported files.
         if (!["invalid_schema", "invalid_parameter", "missing_fields"].includes(decoder.error.code))
           throw new Error(`Refused with ${decoder.error.code}`);
         return texts.includes(textOf(bytes));
@@ -119,7 +119,7 @@ const OCF = (() => {
   ]);
 })();
 
-/** All parsers of text from users. */
+/** The fuzz targets for all parsers of text from users. */
 export const TEXT_TARGETS: readonly ParserTarget[] = [
   {
     name: "JSON",

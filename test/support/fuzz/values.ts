@@ -93,7 +93,7 @@ function named(random: Prng, name: string): unknown {
   }
 }
 
-/** A value that usually matches the schema. */
+/** Generates a random value that usually matches the JSON schema. */
 export function validValue(random: Prng, schema: FuzzSchema, name = "", depth = 0): unknown {
   const known =
     schema.type === "object" || schema.type === "array" ? undefined : named(random, name);
@@ -173,7 +173,7 @@ export function nastyValue(random: Prng, depth = 0): unknown {
   }
 }
 
-/** Changes one place in a value: replaces, removes, duplicates or wraps it. */
+/** Mutates a JSON value for fuzzing: replaces, removes, duplicates or wraps one part of it. */
 export function spoilValue(random: Prng, value: unknown): unknown {
   if (random.chance(0.3) || typeof value !== "object" || value === null) return nastyValue(random);
   if (Array.isArray(value)) {
@@ -192,7 +192,7 @@ export function spoilValue(random: Prng, value: unknown): unknown {
   );
 }
 
-/** Serializes a value, sometimes as invalid or unusual JSON. */
+/** Serializes a value for fuzzing, sometimes as invalid or unusual JSON. */
 export function looseJson(random: Prng, value: unknown): string {
   const text = JSON.stringify(value) ?? "null";
   switch (random.below(24)) {
@@ -217,7 +217,7 @@ export function looseJson(random: Prng, value: unknown): string {
   }
 }
 
-/** Changes some bytes: flips, removes, duplicates or inserts them. */
+/** Mutates bytes for fuzzing: flips, removes, duplicates or inserts some of them. */
 export function spoilBytes(random: Prng, bytes: Uint8Array): Uint8Array {
   const spoiled = new Uint8Array(bytes);
   const times = 1 + random.below(4);

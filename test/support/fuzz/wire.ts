@@ -1,19 +1,19 @@
 // An HTTP/1.1 connection at byte level, for requests that no HTTP client would send. It parses the replies and notices
 // when the server closes the connection.
 
-/** A reply of the server. */
+/** An HTTP reply that the fuzzer has parsed from a raw connection. */
 export interface WireReply {
   readonly status: number;
   /** Headers of the reply, with names in lower case. */
   readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
-  /** The reply is a stream that has not ended. */
+  /** Whether the reply is a stream that has not ended yet. */
   readonly isOpen: boolean;
 }
 
 const CONNECT_MS_MAX = 30_000;
 const CLOSE_MS_MAX = 1000;
-/** Longest time for which received bytes stay unparsed. */
+/** Longest time for which bytes received on the fuzzer's connection stay unparsed. */
 const JOIN_MS = 50;
 
 type Socket = Awaited<ReturnType<typeof Bun.connect>>;
@@ -21,21 +21,21 @@ type Socket = Awaited<ReturnType<typeof Bun.connect>>;
 export class Wire {
   readonly replies: WireReply[] = [];
   isClosed = false;
-  /** Received bytes that are not an HTTP reply. */
+  /** Bytes received from the server that could not be parsed as an HTTP reply. */
   garbage = "";
   readonly #methods: string[] = [];
   #received = Buffer.alloc(0);
   /** Chunks from the socket not yet in `#received`: appending each one would take quadratic time for large replies. */
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
-  /** Number of bytes that are expected before parsing can succeed; a guess for a chunked reply. */
+  /** Number of received bytes needed before the next HTTP reply can be parsed; a guess for a chunked reply. */
   #needed = 0;
   #joinTimer: ReturnType<typeof setTimeout> | undefined;
   #unsent: Uint8Array[] = [];
   #socket: Socket | undefined;
   #wake = Promise.withResolvers<void>();
 
-  /** Connects. Never rejects: if the server refuses the connection, it counts as closed. */
+  /** Opens a raw connection to `port`. Never rejects: if the server refuses the connection, it counts as closed. */
   static async open(port: number): Promise<Wire> {
     const wire = new Wire();
     const opening = Bun.connect({
@@ -66,7 +66,7 @@ export class Wire {
   }
 
   /**
-   * Sends bytes.
+   * Sends raw bytes to the server.
    * @param methods Methods of the requests in `bytes`, in order: replies to HEAD have a length but no body.
    */
   send(bytes: Uint8Array, methods: readonly string[] = []): void {
@@ -75,7 +75,7 @@ export class Wire {
     this.#flush();
   }
 
-  /** Waits for `count` replies or the end of the connection. Returns false on a timeout. */
+  /** Waits for `count` HTTP replies or the end of the connection. Returns false on a timeout. */
   async settled(count: number, boundMs: number): Promise<boolean> {
     const deadline = performance.now() + boundMs;
     while (this.replies.length < count && !this.isClosed) {
@@ -104,7 +104,7 @@ export class Wire {
     this.#end();
   }
 
-  /** Closes the sending side only. */
+  /** Half-closes the TCP connection: ends only its sending side. */
   halfClose(): void {
     this.#socket?.shutdown(true);
   }
@@ -118,7 +118,7 @@ export class Wire {
     this.#pieces.push(bytes.slice());
     this.#pieceBytes += bytes.length;
     if (this.#received.length + this.#pieceBytes >= this.#needed) this.#join();
-    // A chunked reply has no known length, so it may be complete already.
+    // Parse again after a short delay anyway: a chunked reply has no known length, so it may be complete already.
     else this.#joinTimer ??= setTimeout(() => this.#join(), JOIN_MS);
   }
 
@@ -217,7 +217,7 @@ function bodyOf(
     const lineEnd = bytes.indexOf("\r\n", next);
     if (lineEnd < 0) break;
     const size = Number.parseInt(bytes.toString("latin1", next, lineEnd), 16);
-    // The reply may answer damaged bytes. Then its method is unknown, and another reply can follow instead of chunks.
+    // No chunk size follows. A reply to damaged bytes has an unknown request method, so it may have no body and precede another reply.
     if (!(size >= 0)) return { body, end: bytes.length, isOpen: false };
     const end = lineEnd + 2 + size + 2;
     if (bytes.length < end) break;

@@ -5,14 +5,14 @@
 
 interface Write {
   readonly calledAt: number;
-  /** Time of the reply; undefined if the client received none. */
+  /** Time of the reply to this client operation; undefined if the client received no reply. */
   readonly returnedAt: number | undefined;
-  /** `stored`: acknowledged as committed. `refused`: certainly not stored. `unknown`: may be stored now, later or never. */
+  /** A write's outcome. `stored`: acknowledged as committed. `refused`: certainly not stored. `unknown`: stored now, later or never. */
   readonly outcome: "stored" | "refused" | "unknown";
 }
 
 interface Read {
-  /** If false, the read may return an old state of the same log. */
+  /** Whether the read must be linearizable. If false, it may return a stale state of the same log. */
   readonly isLinearizable: boolean;
   readonly calledAt: number;
   readonly returnedAt: number;
@@ -28,7 +28,7 @@ export interface AppendOperation extends Write {
   readonly offset?: number;
   /** Idempotency key: of several appends with the same key, at most one is stored. */
   readonly key?: string | undefined;
-  /** The append is stored only if this was the next offset of the partition. */
+  /** Condition of the append: it is stored only if this is the partition's next offset. */
   readonly expectedOffset?: number | undefined;
 }
 
@@ -38,11 +38,11 @@ export interface ReadOperation extends Read {
   readonly partition: string;
   readonly from: number;
   readonly nextOffset: number;
-  /** First readable offset, if the reply contained it. It never decreases. */
+  /** The partition's first readable offset, if the reply contained it. It never decreases. */
   readonly startOffset?: number | undefined;
-  /** Names of the records from `from` on, without a gap. */
+  /** Names (`<append id>/<position>`) of the records that the read returned, from offset `from` on, without a gap. */
   readonly records: readonly string[];
-  /** The node that answered. Values from one node never go back, at any consistency level. */
+  /** The node that answered the read. Reads from one node never go back in time, at any consistency level. */
   readonly source?: string | undefined;
 }
 
@@ -65,27 +65,27 @@ export interface KeyWrite extends Write {
   readonly kind: "keyWrite";
   readonly key: string;
   readonly value: string | undefined;
-  /** The version (`cas`) in the reply, if the write is `stored`. */
+  /** The key's new version (`cas`) in the reply, if the write is `stored`. */
   readonly cas?: number | undefined;
-  /** The write succeeds only if the key has this version; 0: no value. */
+  /** Compare-and-set: the write succeeds only if the key has this version; 0 means that the key must have no value. */
   readonly expected?: number | undefined;
 }
 
-/** A read of a key. */
+/** A client's read of a key in the key-value store. */
 export interface KeyRead extends Read {
   readonly kind: "keyRead";
   readonly key: string;
   /** The version of the key that was read; 0: the key has no value. */
   readonly cas: number;
-  /** The value, if the reply contained it. */
+  /** The value of the key that was read, if the reply contained it. */
   readonly value?: string | undefined;
 }
 
-/** All states of a key, taken from the log. */
+/** All versions that a key of the key-value store has had, taken from the log. */
 export interface KeyStates {
   readonly kind: "keyStates";
   readonly key: string;
-  /** The value of each version; undefined if the key had no value. */
+  /** The key's value at each version; undefined if the key had no value at that version. */
   readonly states: ReadonlyMap<number, string | undefined>;
 }
 
@@ -93,7 +93,7 @@ export interface KeyStates {
 export type Operation =
   AppendOperation | ReadOperation | RaiseOperation | RegisterRead | KeyWrite | KeyRead | KeyStates;
 
-/** Returns a description of each violation; empty if the history is linearizable. */
+/** Checks that a history of client operations is linearizable. Returns a description of each violation; empty if there is none. */
 export function checkHistory(operations: readonly Operation[]): string[] {
   const faults: string[] = [];
   const logs = new Map<string, (AppendOperation | ReadOperation)[]>();
@@ -123,7 +123,7 @@ function listOf<T>(lists: Map<string, T[]>, key: string): T[] {
   return list;
 }
 
-/** Checks that each append has a unique id. */
+/** Checks that each append in the history of client operations has a unique id. */
 function checkIdentities(operations: readonly Operation[], faults: string[]): void {
   const ids = new Set<string>();
   for (const operation of operations) {
@@ -137,11 +137,11 @@ function checkIdentities(operations: readonly Operation[], faults: string[]): vo
 interface Span {
   readonly what: string;
   readonly calledAt: number;
-  /** Time of the reply. `Infinity`: the operation may take effect at any later time. */
+  /** Time of the operation's reply. `Infinity`: the operation may take effect at any later time. */
   readonly returnedAt: number;
-  /** Start in the linearization order. An operation that returned before this one was called must not end after this position. */
+  /** An operation's start in the linearization order. An operation that returned before this one was called must not end after this position. */
   readonly from: number;
-  /** End in the linearization order. An operation called after this one returned must not start before this position. */
+  /** An operation's end in the linearization order. An operation called after this one returned must not start before this position. */
   readonly to: number;
   /** Whether the operation may be a stale read. Only its end in the linearization order is then used. */
   readonly isStaleAllowed: boolean;
@@ -178,7 +178,7 @@ class Contents {
     return this.#offsetOf.get(record);
   }
 
-  /** Number of offsets before `end` without a known record. */
+  /** Counts the partition's offsets before `end` at which no client has seen a record. */
   missing(end: number): number {
     let known = 0;
     for (let offset = 0; offset < end; offset++)
@@ -227,7 +227,7 @@ function checkLog(
   checkSources(partition, operations, faults);
 }
 
-/** Checks that each record was sent before it was read, was not refused, and fits the other records. */
+/** Checks that each record of a read was sent before the read, was not refused, and agrees with the other known records. */
 function checkRead(
   read: ReadOperation,
   appends: ReadonlyMap<string, AppendOperation>,
@@ -254,7 +254,7 @@ function checkRead(
   }
 }
 
-/** Checks that the records of an append are adjacent and in order, and adds the append to the order if it was stored. */
+/** Checks that the records of an append are adjacent and in order. Adds a stored append to the linearization order. */
 function checkAppend(
   append: AppendOperation,
   partition: string,
@@ -274,7 +274,7 @@ function checkAppend(
       );
   }
   if (first === undefined) return;
-  // One visible record of an append determines the offsets of the others. A read may end between them.
+  // One record that a read returned determines the offsets of its append's other records. A read may end between them.
   for (let place = 0; place < count; place++)
     if (contents.offsetOf(`${id}/${place}`) === undefined)
       contents.put(first + place, `${id}/${place}`, "An append");
@@ -289,7 +289,7 @@ function checkAppend(
   });
 }
 
-/** Offsets have no gaps, so unseen offsets must belong to appends with an unknown outcome. */
+/** Checks that the offsets that no client has seen can belong to appends with an unknown outcome, because offsets have no gaps. */
 function checkGaps(
   partition: string,
   appends: readonly AppendOperation[],
@@ -310,7 +310,7 @@ function checkGaps(
     );
 }
 
-/** Of several appends with the same idempotency key, at most one is stored. */
+/** Checks that of several appends with the same idempotency key, at most one is stored. */
 function checkKeys(
   partition: string,
   appends: readonly AppendOperation[],
@@ -349,7 +349,7 @@ function checkOrder(where: string, spans: readonly Span[], faults: string[]): vo
   }
 }
 
-/** Checks that end offsets of one node, and start offsets of linearizable reads, never decrease. */
+/** Checks that the end offsets that one node reports, and the start offsets of linearizable reads, never decrease. */
 function checkSources(
   partition: string,
   operations: readonly (AppendOperation | ReadOperation)[],
@@ -406,7 +406,7 @@ function checkRegister(
     } else if (operation.outcome === "stored" && operation.returnedAt !== undefined) {
       const { returnedAt } = operation;
       const what = `the raise to ${value}`;
-      // A write of a lower number than the current one correctly has no effect.
+      // The number (such as a committed offset) only increases, so a write of a lower value correctly has no effect.
       spans.push({ what, calledAt, returnedAt, from: value, to: value, isStaleAllowed: true });
     }
   }
@@ -414,8 +414,9 @@ function checkRegister(
 }
 
 /**
- * The `cas` of a key orders its states. A write is at the state that it created, a read at the state that it returned. A
- * read that found no value may be at any state without a value; it gets the earliest one that respects real time.
+ * Checks that the operations on one key are linearizable. The key's version (`cas`) orders its states. A write is placed at the
+ * state that it created, a read at the state that it returned. A read that found no value may be at any state without a
+ * value; it gets the earliest one that respects real time.
  */
 function checkKey(
   key: string,
@@ -473,7 +474,7 @@ function checkKey(
   checkOrder(key, spans, faults);
 }
 
-/** Checks that a stored write has the versions that it returned and expected, and that a refused write has no state. */
+/** Checks that a stored write of a key has the versions that it returned and expected, and that a refused write left no version. */
 function checkKeyWrite(
   write: KeyWrite,
   states: ReadonlyMap<number, string | undefined>,

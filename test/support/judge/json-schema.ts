@@ -5,7 +5,7 @@ export type JsonSchema = Readonly<Record<string, unknown>>;
 
 const IGNORED = new Set(["description", "format", "example", "title", "default"]);
 
-/** Returns each violation with its path; empty if `value` is valid. */
+/** Validates `value` against a JSON Schema. Returns each violation with its path; empty if `value` is valid. */
 export function schemaProblems(
   schema: JsonSchema,
   value: unknown,

@@ -1,11 +1,11 @@
-// Checks the content of a log after crashes. A value starts with its name, and the rest follows from the name. The check
+// Checks the content of a log after crashes. A record's value starts with the record's name, and the rest is derived from the name. The check
 // can therefore compare every byte, but stores only one number per offset.
 
 import { Prng } from "../../../src/lib/prng.ts";
 import { committedOffset, readFrom, type WriteReply } from "../process/node-client.ts";
 
 const LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+-";
-/** Values are substrings of this text. It is long enough that two substrings differ. */
+/** Random text from which the test's record values are cut. It is long enough that two substrings differ. */
 const POOL = (() => {
   const random = new Prng(1);
   return Array.from({ length: 1 << 18 }, () => LETTERS[random.below(64)]).join("");
@@ -18,11 +18,11 @@ export function recordValue(id: string, place: number, count: number, bytes: num
   return name + POOL.slice(start, start + Math.max(0, bytes - name.length));
 }
 
-/** All values of one request. */
+/** The values of all records in one produce request of the test. */
 export const recordValues = (id: string, count: number, bytes: number): string[] =>
   Array.from({ length: count }, (_, place) => recordValue(id, place, count, bytes));
 
-/** Parses a value; undefined if a byte differs from what the request sent. */
+/** Parses a test record's value; undefined if a byte differs from what the produce request sent. */
 function parseValue(
   value: string,
 ): { readonly id: string; readonly place: number; readonly count: number } | undefined {
@@ -33,17 +33,17 @@ function parseValue(
   return value === expected ? { id, place: Number(place), count: Number(count) } : undefined;
 }
 
-/** Checks one topic after any number of crashes. */
+/** Checks that one topic contains all acknowledged writes, unchanged and without duplicates, after any number of crashes. */
 export class LogOracle {
-  /** A description of each violation. */
+  /** A description of each violated guarantee that the checks have found. */
   readonly faults: string[] = [];
   acknowledged = 0;
   readonly #topic: string;
-  /** Per partition and offset: a hash of the request and the record's position in it. */
+  /** Per partition and offset: a hash of the produce request that wrote the record, and of the record's position in that request. */
   readonly #seen: bigint[][];
   /** Per partition: offsets of acknowledged records that no check has read yet. */
   readonly #awaited: Map<number, bigint>[];
-  /** Requests whose records a check has read, to detect duplicates. */
+  /** The produce requests whose records a check has read, to detect duplicates. */
   readonly #requests = new Set<bigint>();
   readonly #commits = new Map<string, { sure: number; asked: number }>();
 
@@ -53,12 +53,12 @@ export class LogOracle {
     this.#awaited = Array.from({ length: partitions }, () => new Map());
   }
 
-  /** Number of records read in all partitions. */
+  /** Number of records that the checks have read, in all partitions. */
   get seen(): number {
     return this.#seen.reduce((sum, partition) => sum + partition.length, 0);
   }
 
-  /** Notes the reply to a successful request. */
+  /** Notes the acknowledgement of a produce request, so that later checks expect its records. */
   acknowledge(id: string, count: number, reply: WriteReply): void {
     if (reply.count !== count) this.faults.push(`${id}: acknowledged ${reply.count} of ${count}`);
     for (let place = 0; place < count; place++) {
@@ -74,13 +74,13 @@ export class LogOracle {
     this.acknowledged += count;
   }
 
-  /** Notes that a client sent a commit. */
+  /** Notes that a client sent an offset commit. */
   commitAsked(partition: number, offset: number): void {
     const commits = this.#commitsOf(partition);
     commits.asked = Math.max(commits.asked, offset);
   }
 
-  /** Notes that a commit was acknowledged. */
+  /** Notes that an offset commit was acknowledged. */
   commitAcknowledged(partition: number, offset: number): void {
     const commits = this.#commitsOf(partition);
     commits.sure = Math.max(commits.sure, offset);

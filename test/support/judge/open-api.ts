@@ -18,7 +18,7 @@ export class OpenApi {
     this.#document = document as Document;
   }
 
-  /** Finds the operation of a request; undefined if the document has none. */
+  /** Finds the OpenAPI operation that matches a request; undefined if the document has none. */
   #operation(method: string, pathname: string): Operation | undefined {
     const segments = pathname.split("/");
     for (const [path, operations] of Object.entries(this.#document.paths)) {
@@ -32,7 +32,7 @@ export class OpenApi {
     return undefined;
   }
 
-  /** Returns each difference between a reply and the document. */
+  /** Returns each way in which an HTTP reply deviates from the OpenAPI document. */
   problems(
     method: string,
     pathname: string,
@@ -66,7 +66,7 @@ export class OpenApi {
   }
 }
 
-/** In the document, a key is one path segment. A real key may contain slashes. */
+/** In the OpenAPI document, a key of the key-value store is one path segment. A real key may contain slashes. */
 function keyAsOnePart(pathname: string): string {
   const match = /^\/kv\/([^/]+)\/(.+?)(\/meta)?$/.exec(pathname);
   if (match === null) return pathname;

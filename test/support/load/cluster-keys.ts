@@ -1,4 +1,4 @@
-// Clients that use keys in a cluster: conditional and unconditional puts, transactions, deletions, keys that expire, and
+// Test clients of a cluster's key-value store: conditional and unconditional puts, transactions, deletions, keys that expire, and
 // reads from any node. A watch returns all states of the keys, so that everything that the clients saw can be checked for
 // linearizability.
 
@@ -32,11 +32,11 @@ interface KeyOptions {
   readonly isStopping: () => boolean;
   /** Sends a write to one node and follows a redirect. */
   readonly send: (method: string, path: string, body: string) => Promise<Answer>;
-  /** Reads from any node. */
+  /** Sends a read request to any node of the cluster. */
   readonly read: (path: string) => Promise<Answer>;
 }
 
-/** Clients that use a few keys. */
+/** Test clients that read and write a few keys of a cluster's key-value store. */
 export class ClusterKeys {
   readonly #options: KeyOptions;
   readonly #history: Operation[] = [];
@@ -44,16 +44,16 @@ export class ClusterKeys {
   readonly #seen = new Map<string, number>();
   readonly #states = new Map<string, Map<number, string | undefined>>();
   #requests = 0;
-  /** Log index from which the next watch starts. */
+  /** Log index from which the next watch on the key-value store starts. */
   #nextIndex = 1;
-  /** Numbers of completed writes, reads and failed conditions. */
+  /** Counts of the completed key writes, key reads and failed compare-and-set conditions. */
   counts = { writes: 0, reads: 0, refusals: 0 };
 
   constructor(options: KeyOptions) {
     this.#options = options;
   }
 
-  /** Runs one operation of a client. */
+  /** Runs one key-value operation of a test client. */
   async act(): Promise<void> {
     const { random } = this.#options;
     const key = KEYS[random.below(KEYS.length)] ?? "a";
@@ -91,7 +91,7 @@ export class ClusterKeys {
     const calledAt = performance.now();
     const value = isPut ? id : undefined;
     const end = (fields: Pick<KeyWrite, "outcome" | "returnedAt" | "cas">): void => {
-      // The reply to a deletion does not identify the deleted value, so the history omits deletions.
+      // The reply to a key's deletion does not identify the deleted value, so the linearizability history omits deletions.
       if (isPut)
         this.#history.push({ kind: "keyWrite", key, value, calledAt, expected, ...fields });
     };
@@ -132,8 +132,8 @@ export class ClusterKeys {
   }
 
   /**
-   * Returns the history, including all states of the keys from the watch of one node. No client may write meanwhile.
-   * @param nodes A node that was re-synced with files has no old changes. The first node that has them is read.
+   * Returns the clients' history, including all versions of the keys from a watch on one node. No client may write meanwhile.
+   * @param nodes The first of these nodes that has the old changes is watched. A node that was re-synced with files lacks them.
    */
   async history(nodes: readonly ClusterNode[]): Promise<readonly Operation[]> {
     const marker = `m${this.#requests++}`;
@@ -146,7 +146,7 @@ export class ClusterKeys {
     return [...this.#history, ...states];
   }
 
-  /** Reads changes until the one with the value `marker`. */
+  /** Watches the key-value store until a change with the value `marker` arrives. */
   async #follow([node, ...others]: readonly ClusterNode[], marker: string): Promise<void> {
     if (node === undefined) throw new Error(`No node has the changes from ${this.#nextIndex} on`);
     const url = `${node.url}/kv/${NAMESPACE}?watch=1&from=${this.#nextIndex}`;
@@ -177,7 +177,7 @@ export class ClusterKeys {
     };
     const { key, cas, value } = change;
     const shown = value === undefined ? undefined : Buffer.from(value, "base64").toString();
-    // The batch may contain more changes, such as an expired key, so the next watch reads it again.
+    // The next watch starts at this log entry again, because the entry may contain more changes, such as an expired key.
     this.#nextIndex = change.batch_id;
     if (key === END_KEY) return shown;
     const states = this.#states.get(key) ?? new Map<number, string | undefined>();
@@ -186,7 +186,7 @@ export class ClusterKeys {
   }
 }
 
-/** A change of a key, sent as a single request or as a transaction. */
+/** A change of a key in the key-value store, sent as a single request or as a transaction. */
 interface Change {
   readonly key: string;
   readonly id: string;

@@ -6,7 +6,7 @@ const TOPIC = "rocket";
 const PARTITIONS = 2;
 const PAUSE_MS = 20;
 
-/** Sends a request to the leader; undefined if the outcome is unknown. */
+/** Sends a request to the cluster's leader. Returns undefined if the request's outcome is unknown. */
 type Send = (
   method: string,
   path: string,
@@ -27,7 +27,7 @@ export class ClusterRocket {
   readonly #seen = Array.from({ length: PARTITIONS }, () => new Set<number>());
   #requests = 0;
 
-  /** The request that creates the topic. */
+  /** The body of the request that creates the in-memory topic. */
   readonly shape = { name: TOPIC, partitions: PARTITIONS, mode: "rocket" } as const;
 
   async run(send: Send, isStopping: () => boolean): Promise<void> {

@@ -1,6 +1,6 @@
-// Clients of a cluster: single records and batches, with and without idempotency keys, group commits, local and
+// Test clients that put a cluster under load: single records and batches, with and without idempotency keys, group commits, local and
 // linearizable reads, through any node. They follow redirects, repeat writes that certainly were not stored, and repeat
-// writes with an unknown outcome if these have an idempotency key. The oracle checks acknowledged writes, and the history
+// writes with an unknown outcome if these have an idempotency key. `LogOracle` checks the acknowledged writes, and the history
 // of all operations must be linearizable.
 
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -14,7 +14,7 @@ import { ClusterRocket } from "./cluster-rocket.ts";
 
 const BATCH_RECORDS_MAX = 20;
 const VALUE_BYTES_MAX = 400;
-/** Timeout of an attempt. The timeout in the request is shorter, so that a running node answers first. */
+/** Client-side timeout of one attempt of a request. The timeout sent in the request is shorter, so a running node answers first. */
 const ATTEMPT_MS_MAX = 4000;
 const WRITE_MS_MAX = 3000;
 const PAUSE_MS_MAX = 20;
@@ -22,10 +22,10 @@ const THINK_MS_MAX = 6;
 const GROUP = "workers";
 const FLOW = "flow";
 const REACH_MS_MAX = 60_000;
-/** A read starts up to this number of records before the last known one. */
+/** A test client's read starts up to this many records before the last known record of the partition. */
 const READ_BACK = 20;
 
-/** The name of a record at the start of its value: the id of its request and its position in it. */
+/** Extracts a test record's name from the start of its value: the id of its request and its position in that request. */
 const nameOf = (value: string): string => value.split("/", 2).join("/");
 
 export interface ClusterLoadOptions {
@@ -37,7 +37,7 @@ export interface ClusterLoadOptions {
   readonly flowBytes?: number;
 }
 
-/** A write, kept for repeated attempts. */
+/** A test client's produce request, kept for retries. */
 interface Write {
   readonly id: string;
   readonly path: string;
@@ -52,12 +52,12 @@ interface Write {
 /** A node's reply to one HTTP request; undefined if the outcome is unknown. */
 type Answer = { readonly status: number; readonly fields: ReplyFields } | undefined;
 
-/** Clients of one topic for any number of rounds. */
+/** Test clients that write and read one topic of a cluster, for any number of rounds of faults. */
 export class ClusterLoad implements AsyncDisposable {
   readonly oracle: LogOracle;
-  /** Number of error replies by status and code. */
+  /** Number of error replies by HTTP status and error code. */
   readonly refusals = new Map<string, number>();
-  /** Number of attempts without a reply. */
+  /** Number of request attempts that got no reply. */
   unanswered = 0;
   duplicates = 0;
   reads = 0;
@@ -65,7 +65,7 @@ export class ClusterLoad implements AsyncDisposable {
   #accepted: { readonly calledMs: number; readonly returnedMs: number }[] = [];
   readonly #options: ClusterLoadOptions;
   readonly #cluster: Cluster;
-  /** Writes with an idempotency key and an unknown outcome at the end of a round. */
+  /** Writes with an idempotency key whose outcome was still unknown at the end of a test round. */
   #open: Write[] = [];
   #isStopping = true;
   #clients: Promise<void>[] = [];
@@ -75,7 +75,7 @@ export class ClusterLoad implements AsyncDisposable {
   readonly #history: Operation[] = [];
   readonly keys: ClusterKeys;
   readonly rocket = new ClusterRocket();
-  /** Offset up to which all nodes were compared, per partition. */
+  /** Per partition: the offset up to which the records of all nodes have been compared. */
   readonly #compared: number[];
   #target: string | undefined;
 
@@ -97,7 +97,7 @@ export class ClusterLoad implements AsyncDisposable {
     });
   }
 
-  /** Creates the topic, the topic with retention and the in-memory topic. */
+  /** Creates the test clients' topics: the main topic, the topic with retention and the in-memory topic. */
   async createTopic(): Promise<void> {
     const { topic, partitions, flowBytes } = this.#options;
     await this.#demand("/broker/topics", { name: topic, partitions });
@@ -117,7 +117,7 @@ export class ClusterLoad implements AsyncDisposable {
     if (reply.status !== 200) throw new Error(`${path} is refused: ${await reply.text()}`);
   }
 
-  /** Starts the clients. */
+  /** Starts the test clients that put the cluster under load. */
   start(): void {
     this.#isStopping = false;
     this.#accepted = [];
@@ -135,7 +135,7 @@ export class ClusterLoad implements AsyncDisposable {
     return this.#accepted.filter(({ calledMs }) => calledMs >= sinceMs).length;
   }
 
-  /** Waits until this number of new writes is stored. */
+  /** Waits until the cluster has stored `writes` more writes of the test clients. */
   async more(writes: number): Promise<void> {
     const now = performance.now();
     await this.#cluster.until(
@@ -145,13 +145,13 @@ export class ClusterLoad implements AsyncDisposable {
     );
   }
 
-  /** Milliseconds from `sinceMs` to the first acknowledgement of a later write. */
+  /** Milliseconds from `sinceMs` to the first acknowledgement of a write that was sent after `sinceMs`. */
   firstAfter(sinceMs: number): number {
     const after = this.#accepted.filter(({ calledMs }) => calledMs >= sinceMs);
     return Math.min(...after.map(({ returnedMs }) => returnedMs)) - sinceMs;
   }
 
-  /** Ends the round: clients start no new requests, and repeat writes with an idempotency key until the outcome is known. */
+  /** Ends a test round: clients start no new requests, and repeat writes with an idempotency key until the outcome is known. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#clients);
@@ -199,7 +199,7 @@ export class ClusterLoad implements AsyncDisposable {
     return values;
   }
 
-  /** Ends the clients, even if the outcome of some writes is unknown. */
+  /** Stops the test clients, even if the outcome of some writes is unknown. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
     await Promise.allSettled(this.#clients);
@@ -233,7 +233,7 @@ export class ClusterLoad implements AsyncDisposable {
     const records = random.chance(0.3) ? 1 + random.below(BATCH_RECORDS_MAX) : 1;
     const isBatch = records > 1 || random.chance(0.1);
     const hasKey = random.chance(0.7);
-    // The outcome of a write without an idempotency key can stay unknown. It needs a fixed partition to be found later.
+    // A write without an idempotency key gets a fixed partition: its outcome can stay unknown, and the check must find it later.
     const partition = hasKey && random.chance(0.2) ? undefined : random.below(partitions);
     const query = new URLSearchParams({ timeout_ms: String(WRITE_MS_MAX) });
     if (partition !== undefined) query.set("partition", String(partition));
@@ -249,7 +249,7 @@ export class ClusterLoad implements AsyncDisposable {
     };
   }
 
-  /** Repeats a write until its outcome is known or cannot become known. */
+  /** Retries a write until its outcome is known or cannot become known. */
   async #write(write: Write, isLast: boolean): Promise<void> {
     const { id, hasKey, path, body } = write;
     for (;;) {
@@ -306,7 +306,7 @@ export class ClusterLoad implements AsyncDisposable {
     const partition = random.below(partitions);
     const end = this.#ends[partition] ?? 0;
     if (end === 0) return;
-    // Some commits name an offset below the committed one, which has no effect.
+    // Some offset commits are below the group's committed offset on purpose. They must have no effect.
     const offset = random.chance(0.2) ? random.below(end) : end - 1;
     this.oracle.commitAsked(partition, offset);
     const body = JSON.stringify({ topic, group: GROUP, partition, offset });
@@ -346,7 +346,7 @@ export class ClusterLoad implements AsyncDisposable {
     const seen = { isLinearizable, calledAt, returnedAt };
     const register = `commit of ${partition}`;
     this.#history.push({ ...seen, kind: "registerRead", register, value: committed_offset ?? -1 });
-    // A lagging node may not have these records yet. Its reply then does not contain its end offset.
+    // A lagging node may not have the requested records yet. Its empty reply then does not show the partition's end offset.
     if (messages.length === 0 && !isLinearizable) return;
     this.#history.push({
       ...seen,
@@ -397,8 +397,8 @@ export class ClusterLoad implements AsyncDisposable {
         method,
         headers: headersOf(url),
         redirect: "manual",
-        // On a kept-alive connection that closes, `fetch` repeats a request by itself. The second attempt may be refused
-        // although the first one was stored.
+        // Disable keep-alive: when a reused connection closes, `fetch` retries the request by itself. The second attempt may be
+        // refused although the first one was stored.
         keepalive: false,
         signal: AbortSignal.timeout(ATTEMPT_MS_MAX),
         ...(body !== undefined && { body }),
@@ -417,5 +417,5 @@ export class ClusterLoad implements AsyncDisposable {
   }
 }
 
-/** Whether the request certainly entered no log, so that it can be sent to another node. */
+/** Whether this HTTP status proves that no node has appended the request to its log, so that it can be sent to another node. */
 const isElsewhere = (status: number): boolean => status === 307 || status === 503;

@@ -1,4 +1,4 @@
-// Many concurrent writers to one node, until the node is killed or the test stops them. The oracle checks acknowledged
+// Many concurrent writers to one node, until the node is killed or the test stops them. `LogOracle` checks the acknowledged
 // writes. Writes with an idempotency key and without a reply are repeated later.
 
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -13,12 +13,12 @@ import {
 } from "../process/node-client.ts";
 
 const BATCH_RECORDS_MAX = 40;
-/** Long idempotency keys make state files grow, so that the node merges them soon. */
+/** Length of the writers' idempotency keys. Long keys make the node's state files grow, so that the node merges them soon. */
 const KEY_CHARS = 200;
 const SMALL_BYTES_MAX = 500;
 const REACH_MS_MAX = 60_000;
 
-/** A request, kept for repeated attempts. */
+/** A test writer's produce request, kept for retries. */
 interface Request {
   readonly id: string;
   readonly target: WriteTarget;
@@ -30,29 +30,29 @@ export interface LoadOptions {
   readonly topic: string;
   readonly partitions: number;
   readonly writers: number;
-  /** Size of the few large records. */
+  /** Size in bytes of the few large records that the test writers produce. */
   readonly largeBytes: number;
   readonly random: Prng;
   readonly oracle: LogOracle;
 }
 
-/** Writes to one topic, round after round. */
+/** Concurrent test writers that produce to one topic of a single node, round after round. */
 export class Load {
-  /** Number of requests without a reply in this round. */
+  /** Number of writes that got no reply in the current test round. */
   unanswered = 0;
   /** Number of broken connections by error code. */
   readonly breaks = new Map<string, number>();
-  /** Number of repeated requests, and how many of them the node had already stored. */
+  /** Number of retried writes, and how many of them the node had already stored. */
   retried = 0;
   duplicates = 0;
-  /** Number of error replies by status and code. */
+  /** Number of error replies by HTTP status and error code. */
   readonly refusals = new Map<string, number>();
   readonly #options: LoadOptions;
   #pending: Request[] = [];
   #requests = 0;
   #answers = 0;
   #isStopping = false;
-  /** End offset of each partition according to the replies; used for commits. */
+  /** End offset of each partition according to the replies; used to choose offsets to commit. */
   readonly #ends: number[];
 
   constructor(options: LoadOptions) {
@@ -60,7 +60,7 @@ export class Load {
     this.#ends = Array.from({ length: options.partitions }, () => 0);
   }
 
-  /** Number of replies in this round. */
+  /** Number of replies that the writers have received in the current test round. */
   get answers(): number {
     return this.#answers;
   }
@@ -154,7 +154,7 @@ export class Load {
     const partition = random.below(partitions);
     const end = this.#ends[partition] ?? 0;
     if (end === 0) return true;
-    // Some commits name an offset below the committed one, which has no effect.
+    // Some offset commits are below the group's committed offset on purpose. They must have no effect.
     const offset = random.chance(0.2) ? random.below(end) : end - 1;
     oracle.commitAsked(partition, offset);
     try {

@@ -4,7 +4,7 @@
 import { gzipSync } from "node:zlib";
 import type { Prng } from "../../../src/lib/prng.ts";
 
-/** Sends a request to the leader; undefined if the outcome is unknown. */
+/** Sends a request to the cluster's leader. Returns undefined if the request's outcome is unknown. */
 export type Ask = (
   method: string,
   path: string,
@@ -12,12 +12,12 @@ export type Ask = (
   headers?: Readonly<Record<string, string>>,
 ) => Promise<{ readonly status: number; readonly text: string } | undefined>;
 
-/** A typical use of a node. */
+/** A test workload that imitates a typical use of a node, such as sessions, locks or job queues. */
 export interface Workload {
   readonly name: string;
-  /** Creates the data that the clients need. */
+  /** Creates the data that the workload's clients need. */
   prepare?(ask: Ask): Promise<void>;
-  /** Runs one step of a client. */
+  /** Runs one step of one of the workload's clients. */
   act(ask: Ask, random: Prng, number: number): Promise<void>;
   /** Milliseconds after which all keys of the workload must have expired; undefined if they never expire. */
   readonly expiresMs?: number;
@@ -30,7 +30,7 @@ const sessions: Workload = {
   name: "sessions",
   expiresMs: 2000,
   async act(ask, random) {
-    // Clients renew keys shortly before or after they expire.
+    // Clients renew their session keys shortly before or after the keys expire.
     const path = `/kv/sessions/user-${random.below(2000)}`;
     if (random.chance(0.3)) await ask("GET", path);
     else await ask("PUT", `${path}?ttl_ms=${100 + random.below(1500)}`, noise(200));
@@ -49,7 +49,7 @@ const locks: Workload = {
 const limiter: Workload = {
   name: "rate limiter",
   async prepare(ask) {
-    // Additional keys that no client uses.
+    // Fill the key-value store with additional keys that no client uses.
     for (let i = 0; i < 20; i++) {
       const kv = Array.from({ length: 500 }, (_, j) => ({
         op: "put",

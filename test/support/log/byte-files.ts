@@ -9,7 +9,7 @@ export class ByteFiles implements Files {
     this.#files = new Map(files);
   }
 
-  /** Copies all files of another directory. */
+  /** Creates an in-memory directory with a copy of all files in `files`. */
   static copyOf(files: Files): ByteFiles {
     return new ByteFiles(
       files.list().map((name) => {

@@ -14,9 +14,9 @@ import { CLUSTER_ID, SegmentBuilder } from "./segment-builder.ts";
 /** Writes segments, saves the state changes of each as a delta file, and merges deltas into snapshots (bases). */
 export class DerivedLog {
   readonly files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
-  /** Names of the current state files, oldest first. */
+  /** Names of the current state files (the snapshot and its deltas), oldest first. */
   names: readonly string[] = [];
-  /** The segment for new entries. */
+  /** The log segment to which new entries are appended. */
   segment: SegmentBuilder;
   readonly #fileBytes: number;
   #baseSequence: number | undefined;
@@ -66,7 +66,7 @@ export class DerivedLog {
     return true;
   }
 
-  /** Loads the state of topics from the state files, as after a restart. */
+  /** Loads the state of all topics from the state files (snapshot and deltas), as after a restart. */
   loadTopics(): { readonly state: TopicsState; readonly topicIdMax: number } {
     const state = new TopicsState();
     let topicIdMax = 0;

@@ -27,7 +27,7 @@ import { aloneAs } from "../../../src/model/cluster.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, type SegmentBuilder } from "./segment-builder.ts";
 
-/** The Raft state that the node had saved. */
+/** The saved Raft state, such as the term, in the data directories that the recovery tests build. */
 export const HARD_STATE: HardState = {
   term: 1,
   vote: "node1",
@@ -36,7 +36,7 @@ export const HARD_STATE: HardState = {
   membership: aloneAs("node1", CLUSTER_ID),
 };
 
-/** Creates a directory with a node identity and these segments. `sealed` lists the segments in the manifest. */
+/** Creates a data directory with a node identity and the given segments. `sealed` lists the segments in the manifest. */
 export function logDirectory(options: {
   readonly segments?: readonly SegmentBuilder[];
   readonly sealed?: readonly SealedSegment[];
@@ -94,10 +94,10 @@ export function putSpare(files: SimDirectory, sequence: number, fileBytes = 65_5
   files.syncDirectory();
 }
 
-/** The result of a recovery. */
+/** The result of recovering a log from a test data directory. */
 export interface Recovered {
   readonly log: RecoveredLog;
-  /** Indexes of the replayed entries. */
+  /** Indexes of the log entries that recovery replayed. */
   readonly replayed: readonly number[];
   /** The kind of each item that recovery loaded from the state files. */
   readonly folded: readonly number[];

@@ -20,7 +20,7 @@ import {
 import { CHUNK_COMMAND_BYTES, putChunk } from "../../../src/model/command-codec.ts";
 import { putRecord, recordSize } from "../../../src/model/record.ts";
 
-/** The content of one entry. */
+/** The content of one log entry that a test writes to a segment. */
 export interface EntryParts {
   readonly term?: number;
   readonly timestampMs?: number;
@@ -34,10 +34,10 @@ export interface EntryParts {
   readonly commands?: (writer: ByteWriter) => void;
 }
 
-/** The cluster id in all files that are built here. */
+/** The cluster id in all segment files that tests build. */
 export const CLUSTER_ID = "00112233445566778899aabbccddeeff";
 
-/** Encodes records without gaps between them. */
+/** Encodes record values in the log's format, one directly after the other. */
 export function encodeRecords(values: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(
     values.reduce((sum, value) => sum + recordSize(-1, -1, value.length), 0),
@@ -48,7 +48,7 @@ export function encodeRecords(values: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** Encodes the entry that continues the checksum chain `chain`. Returns its bytes and the new end of the chain. */
+/** Encodes a log entry that continues the checksum chain `chain`. Returns its bytes and the new end of the chain. */
 export function encodeEntry(
   parts: EntryParts,
   chain: ChainEnd,
@@ -93,7 +93,7 @@ export class SegmentBuilder {
   readonly previous: ChainEnd;
   chain: ChainEnd;
   position = SEGMENT_DATA_START;
-  /** Start positions of the entries. */
+  /** Start positions of the log entries in the segment file. */
   readonly entries: number[] = [];
 
   constructor(
@@ -122,7 +122,7 @@ export class SegmentBuilder {
   /** The commit index to store in the frame (header) of each further write. */
   commitIndex = 0;
 
-  /** Adds one write: a frame and its entries. */
+  /** Appends one write to the segment: a frame (the write's header) and its log entries. */
   write(entries: readonly EntryParts[], syncedIndex = this.chain.index): this {
     const start = this.position;
     const { index, checksum } = this.chain;
@@ -152,7 +152,7 @@ export class SegmentBuilder {
     return this;
   }
 
-  /** Writes the file to a disk and syncs it. */
+  /** Writes the built segment file to a disk and syncs it. */
   putInto(files: Files): this {
     files.create(this.name);
     files.write(this.name, 0, this.bytes);

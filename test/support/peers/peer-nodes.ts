@@ -1,4 +1,4 @@
-// Transports over loopback whose traffic a test can inspect, and clients that break the peer protocol.
+// Node-to-node transports over loopback whose traffic a test can inspect, and clients that break the peer protocol.
 
 import { createLogger } from "../../../src/lib/logger.ts";
 import { ClusterTransport, type ClusterTransportOptions } from "../../../src/peers/mod.ts";
@@ -6,7 +6,7 @@ import { helloOf, Listener } from "../../suites/transport.ts";
 
 const WAIT_MS_MAX = 10_000;
 
-/** A log line of a transport. */
+/** A diagnostic message that a node-to-node transport has logged. */
 export interface PeerLogLine {
   readonly event: string;
   readonly peer?: string;
@@ -15,14 +15,14 @@ export interface PeerLogLine {
   readonly suppressed?: number;
 }
 
-/** A transport with its received messages and log lines. */
+/** A node-to-node transport under test, with the messages that it has received and the lines that it has logged. */
 export interface PeerNode extends AsyncDisposable {
   readonly transport: ClusterTransport;
   readonly listener: Listener;
   readonly lines: readonly PeerLogLine[];
 }
 
-/** Starts a transport on a free port. */
+/** Starts a node-to-node transport on a free port. */
 export function peerNode(id: string, options: Partial<ClusterTransportOptions> = {}): PeerNode {
   const lines: PeerLogLine[] = [];
   const transport = new ClusterTransport({
@@ -56,7 +56,7 @@ export async function untilTrue(what: string, holds: () => boolean): Promise<voi
   }
 }
 
-/** Connects two nodes. `through` is the port at which the first node finds the second one. */
+/** Connects the transports of two nodes and waits for the connection. `through` is the port that `one` uses to reach `other`. */
 export async function introducePair(
   one: PeerNode,
   other: PeerNode,
@@ -66,7 +66,7 @@ export async function introducePair(
   await untilTrue("both are connected", () => isLinkedPair(one, other));
 }
 
-/** Like `introducePair`, but does not wait for the connection. */
+/** Gives the transports of two nodes each other's address, like `introducePair`, but does not wait for the connection. */
 export function knowPair(one: PeerNode, other: PeerNode, through = other.transport.port): void {
   const host = "127.0.0.1";
   one.transport.setPeers([{ nodeId: other.listener.id, host, port: through }]);
@@ -79,14 +79,14 @@ const isLinkedPair = (one: PeerNode, other: PeerNode): boolean =>
   one.listener.deliveries.length > 0 &&
   other.listener.deliveries.length > 0;
 
-/** A raw connection and what it received. */
+/** A raw TCP connection to a node's peer port, and what it has received. */
 export interface Stranger extends AsyncDisposable {
   readonly received: Uint8Array[];
   readonly isClosed: boolean;
   write(bytes: Uint8Array): void;
 }
 
-/** Opens a raw connection without a handshake. */
+/** Opens a raw TCP connection to a node's peer port, without a handshake. */
 export async function stranger(port: number, allowHalfOpen = false): Promise<Stranger> {
   const received: Uint8Array[] = [];
   let isClosed = false;
@@ -119,16 +119,16 @@ export async function stranger(port: number, allowHalfOpen = false): Promise<Str
   };
 }
 
-/** A proxy between two nodes that can change what the dialler sends. */
+/** A proxy between two nodes that can change what the connecting node sends. */
 export interface Middle extends AsyncDisposable {
   readonly port: number;
   /** Returns what the proxy forwards in place of each received chunk. If undefined, data passes unchanged. */
   change: ((chunk: Uint8Array) => readonly Uint8Array[]) | undefined;
-  /** Drops all data without closing the connections. */
+  /** If true, the proxy drops all data without closing the connections. */
   isSilent: boolean;
 }
 
-/** Starts a proxy in front of `target`. */
+/** Starts a proxy in front of the peer port `target`, with which a test can tamper with the traffic between nodes. */
 export function middle(target: number): Middle {
   type Sides = { readonly to: Promise<Bun.Socket<unknown>> };
   const sockets = new Set<Bun.Socket<unknown>>();

@@ -1,4 +1,4 @@
-// A transport through which a test can inspect, change, drop and forge incoming messages.
+// A wrapper of a node-to-node transport through which a test can inspect, change, drop and forge incoming messages.
 
 import type {
   Delivery,
@@ -10,7 +10,7 @@ import type {
 
 export class TappedTransport implements Transport {
   readonly inner: Transport;
-  /** Called for each incoming message; returns what the node receives. */
+  /** Called for each incoming peer message. Returns the message that the node receives instead, or undefined to drop it. */
   tap: (delivery: Delivery) => Delivery | undefined = (delivery) => delivery;
   readonly #forged: Delivery[] = [];
 

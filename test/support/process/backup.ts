@@ -4,7 +4,7 @@ import { expect } from "bun:test";
 import { runCommand } from "./node.ts";
 import { call, readAll } from "./node-client.ts";
 
-/** Exit status of a backup that lacks damaged records. */
+/** Exit status of a backup command when the backup lacks records because they were damaged. */
 export const MISSING = 3;
 
 /** The fields that tests read from the JSON output of the backup commands. */
@@ -23,18 +23,18 @@ interface Printed {
   }[];
 }
 
-/** Runs a command of the program and returns its output. */
+/** Runs an `ayder` command and returns its output. */
 export async function run(
   ...argv: readonly string[]
 ): Promise<{ code: number; text: string; json: Printed }> {
   const { code, out: text, err: complaints } = await runCommand(argv);
-  // Errors go to stderr. The list of missing records can be in stdout or stderr.
+  // A command writes to stderr exactly if it fails. Only a backup's list of missing records can be in either stdout or stderr.
   if (code !== MISSING) expect(complaints === "").toBe(code === 0);
   const [first = ""] = text.split("\n");
   return { code, text: text + complaints, json: first.startsWith("{") ? JSON.parse(first) : {} };
 }
 
-/** The hash of a node's state. */
+/** Fetches the hash of a node's replicated state. */
 export const hashOf = async (url: string): Promise<string> =>
   ((await (await call(url, "/admin/state-hash")).json()) as { readonly hash: string }).hash;
 

@@ -4,12 +4,12 @@ import { expect } from "bun:test";
 import { join } from "node:path";
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 
-/** Longest wait for one step on a page. */
+/** Longest wait for one action on a web page in a browser test. */
 const STEP_MS_MAX = 60_000;
 
-/** The browser's settings for one visit. */
+/** The browser's settings for one visit of a web page in a test. */
 export interface VisitOptions extends BrowserContextOptions {
-  /** Whether the page may get error replies, such as a 401 before the user has entered a token. */
+  /** Whether the web page under test may get error replies, such as a 401 before the user has entered a token. */
   readonly allowsFailedRequests?: boolean;
 }
 

@@ -5,11 +5,11 @@
 import { join } from "node:path";
 import ts from "typescript5";
 
-/** The counts between two signals. */
+/** The function calls that the call tracer has counted between two SIGUSR2 signals. */
 export interface CallCounts {
-  /** Calls of the functions of each file, by its path below `src/`. */
+  /** Number of calls of the functions of each source file, by the file's path below `src/`. */
   readonly calls: Record<string, number>;
-  /** Calls into a file from another one, while a function of the first file had not returned yet. */
+  /** Per source file: number of calls into the file from another file while one of its own functions was still running. */
   readonly reentries: Record<string, number>;
 }
 

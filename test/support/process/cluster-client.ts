@@ -1,11 +1,11 @@
-// Requests to single nodes of a cluster. The functions follow redirects themselves and send the token again.
+// Test helpers that send requests to individual nodes of a cluster. They follow redirects themselves and resend the token.
 
 import type { Cluster, ClusterNode } from "./cluster.ts";
 import { readAll } from "./node-client.ts";
 
 const REQUEST_MS_MAX = 20_000;
 
-/** The fields of replies that tests read. */
+/** The JSON fields of a node's replies that cluster tests read. */
 export interface ReplyFields {
   readonly ok?: boolean;
   readonly error?: string;
@@ -36,7 +36,7 @@ export interface Reply {
   readonly fields: ReplyFields;
 }
 
-/** Options of a write. */
+/** Options of a produce request in a cluster test. */
 export interface WriteOptions {
   readonly partition?: number;
   readonly ack?: "leader" | "majority" | "all";
@@ -44,7 +44,7 @@ export interface WriteOptions {
   readonly key?: string;
 }
 
-/** Sends one request to one node. */
+/** Sends one HTTP request to one node of a cluster, without following redirects. */
 export async function send(
   node: ClusterNode,
   method: "GET" | "POST" | "DELETE",
@@ -84,7 +84,7 @@ export function producePath(topic: string, options: WriteOptions = {}): string {
   return `/broker/topics/${topic}/produce?${query}`;
 }
 
-/** Writes one record through one node. */
+/** Produces one record through the given node of a cluster. */
 export const write = (
   node: ClusterNode,
   topic: string,
@@ -92,7 +92,7 @@ export const write = (
   options: WriteOptions = {},
 ): Promise<Reply> => send(node, "POST", producePath(topic, options), value);
 
-/** Creates a topic on the leader, as soon as there is one. */
+/** Waits until the cluster has a leader, and creates a topic on it. */
 export async function makeTopic(cluster: Cluster, name: string, partitions = 1): Promise<void> {
   await cluster.until(`topic ${name} is made`, async () => {
     const leader = await cluster.leader();
@@ -104,7 +104,7 @@ export async function makeTopic(cluster: Cluster, name: string, partitions = 1):
 /**
  * Writes records one after the other to the current leader, and repeats each until it is stored. The idempotency key of a
  * record is derived from its value.
- * @returns their offsets.
+ * @returns the offsets of the records.
  */
 export async function store(
   cluster: Cluster,
@@ -130,7 +130,7 @@ export async function store(
   return offsets;
 }
 
-/** Distinct values for records. */
+/** Creates `count` distinct record values that start with `prefix`. */
 export const names = (prefix: string, count: number): readonly string[] =>
   Array.from({ length: count }, (_, i) => `${prefix} ${i}`);
 

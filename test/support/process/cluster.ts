@@ -15,11 +15,11 @@ import {
 import { type Exit, type LogLine, type NodeProcess, spawnNode, waitUntil } from "./node.ts";
 import { call, NETWORK_TOKEN } from "./node-client.ts";
 
-/** Longest wait for a state of the cluster. */
+/** Longest time that a test waits for a cluster to reach an expected state. */
 export const CLUSTER_MS_MAX = 120_000;
 /** Timeout of one request to one node, so that a hanging node does not block the caller. */
 const ASK_MS_MAX = 5000;
-/** Number of log lines per node in a report. */
+/** Number of log lines per node that a failed cluster test prints. */
 const REPORT_LINES = 25;
 /**
  * Default settings of test clusters. The election timeout is long, so that a pause on a busy machine causes no election.
@@ -32,27 +32,27 @@ const TEST_SETTINGS = {
 };
 
 export interface ClusterOptions {
-  /** Number of nodes in the initial node list; default 3. */
+  /** Number of nodes in the test cluster's initial membership; default 3. */
   readonly nodes?: number;
-  /** Additional nodes that have an address but are not in the node list of the others. */
+  /** Number of spare nodes, which have an address but are not in the other nodes' initial membership. */
   readonly spares?: number;
-  /** The kind of network; default loopback. Network partitions need `namespaces`. */
+  /** The kind of network between the test cluster's nodes; default loopback. Network partitions need `namespaces`. */
   readonly network?: "loopback" | "namespaces";
   /** Mutual TLS between nodes. Default: whether the environment has `TLS=1`. */
   readonly isTls?: boolean;
   /** Whether clients use HTTPS. The caller configures the certificates. */
   readonly isHttps?: boolean;
-  /** Whether the nodes keep the defaults of production, with its short election timeout. The caller must then tolerate a new leader at any time. */
+  /** Whether the nodes keep production's defaults, with the short election timeout. The test must then tolerate leader changes. */
   readonly hasFastElections?: boolean;
-  /** Settings of all nodes. */
+  /** Environment variables for all nodes of the test cluster. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Additional settings of one node. */
+  /** Returns additional environment variables for the node with this number. */
   readonly envOf?: (node: number) => Readonly<Record<string, string>>;
-  /** Host name in the node list instead of addresses. */
+  /** A host name to use instead of IP addresses in the cluster's node list. */
   readonly hostName?: string;
-  /** Priority of each node. By default all have 100, so that leadership does not move. */
+  /** Leadership priority of each node. By default all have 100, so that leadership does not move. */
   readonly priorities?: readonly number[];
-  /** Data directory of a node instead of a temporary one. */
+  /** Returns the data directory that a node should use instead of a temporary directory. */
   readonly dataDirOf?: (node: number) => string | undefined;
 }
 
@@ -69,29 +69,29 @@ export interface ClusterLine extends LogLine {
 /** A hash of a node's state, and the log index at which it was computed. */
 interface StateHash {
   readonly index: number;
-  /** Hash of topics, groups and keys. */
+  /** Hash of the node's topics, consumer groups and key-value store. */
   readonly hash: string;
   /** Checksum of all log entries. */
   readonly logChecksum: string;
 }
 
-/** One node of a cluster, running or not. */
+/** One node of a test cluster, whether its process is running or not. */
 export class ClusterNode {
   readonly number: number;
   readonly id: string;
   readonly dataDir: string;
-  /** Base URL of the HTTP API. */
+  /** Base URL of the node's HTTP API. */
   readonly url: string;
   /** The `host:port` at which other nodes reach this node for Raft traffic. */
   readonly raftAddress: string;
   readonly raftHost: string;
   readonly raftPort: number;
-  /** Log lines of all earlier runs of the process. */
+  /** Log lines of all earlier runs of the node's process. */
   readonly #past: LogLine[] = [];
   readonly #start: (node: ClusterNode, env: Readonly<Record<string, string>>) => NodeProcess;
   #process: NodeProcess | undefined;
   #isPaused = false;
-  /** The program for the next start; by default the program under test. */
+  /** The executable that the node runs at its next start; by default the program under test. */
   program: readonly string[] | undefined;
 
   constructor(
@@ -121,22 +121,22 @@ export class ClusterNode {
     return this.#process;
   }
 
-  /** Whether the process runs or is paused. */
+  /** Whether the node's process is running or paused. */
   get isAlive(): boolean {
     return this.#process?.isAlive() === true;
   }
 
-  /** Whether the process runs and is not paused. */
+  /** Whether the node's process is running and not paused. */
   get isRunning(): boolean {
     return this.isAlive && !this.#isPaused;
   }
 
-  /** Log lines of all runs of the process. */
+  /** Log lines of all runs of the node's process. */
   get lines(): readonly ClusterLine[] {
     return [...this.#past, ...(this.#process?.lines ?? [])] as readonly ClusterLine[];
   }
 
-  /** Log lines of the latest run of the process. */
+  /** Log lines of the latest run of the node's process. */
   get newLines(): readonly ClusterLine[] {
     return (this.#process?.lines ?? []) as readonly ClusterLine[];
   }
@@ -149,18 +149,18 @@ export class ClusterNode {
     this.#process = this.#start(this, env);
   }
 
-  /** Sends a signal and waits until the process has ended. */
+  /** Sends a signal to the node's process and waits until the process has exited. */
   async kill(signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<Exit> {
     return await this.process.kill(signal);
   }
 
-  /** Pauses the process; its connections stay open. */
+  /** Pauses the node's process. Its connections stay open. */
   pause(): void {
     this.#isPaused = true;
     process.kill(this.process.pid, "SIGSTOP");
   }
 
-  /** Continues a paused process. */
+  /** Resumes the node's paused process. */
   resume(): void {
     if (this.isAlive) process.kill(this.process.pid, "SIGCONT");
     this.#isPaused = false;
@@ -173,7 +173,7 @@ export class ClusterNode {
     mkdirSync(this.dataDir);
   }
 
-  /** Waits for a log line of the latest run. */
+  /** Waits until the node has logged `event` since its latest start. */
   line(event: string): Promise<ClusterLine> {
     return waitUntil(
       `${this.id} says ${event}`,
@@ -182,18 +182,18 @@ export class ClusterNode {
     );
   }
 
-  /** Sends a request with the token and a short timeout. */
+  /** Sends an HTTP request to the node, with its bearer token and a short timeout. */
   ask(path: string, init: RequestInit = {}): Promise<Response> {
     return call(this.url, path, {
       redirect: "manual",
-      // Use a new connection: a kept-alive one may belong to a process that has ended.
+      // Use a new connection: a keep-alive connection may still lead to a node process that has exited.
       keepalive: false,
       signal: AbortSignal.timeout(ASK_MS_MAX),
       ...init,
     });
   }
 
-  /** Whether `/ready` returns 200. */
+  /** Whether the node's `/ready` endpoint returns 200. */
   async isReady(): Promise<boolean> {
     if (!this.isRunning) return false;
     const reply = await this.ask("/ready").catch(() => undefined);
@@ -208,7 +208,7 @@ export class ClusterNode {
     return reply?.status === 404;
   }
 
-  /** Numbers of `/metrics_ha`, by name and labels. */
+  /** The values of the node's cluster metrics (`/metrics_ha`), by name and labels. */
   async haMetrics(): Promise<ReadonlyMap<string, number>> {
     const text = await (await this.ask("/metrics_ha")).text();
     const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
@@ -242,7 +242,7 @@ export class ClusterNode {
   }
 }
 
-/** A member in the reply of `/ha/membership`. */
+/** A cluster member as listed in the reply of `/ha/membership`. */
 export interface ShownMember {
   readonly node_id: string;
   readonly advertise_addr: string;
@@ -256,7 +256,7 @@ export class Cluster implements AsyncDisposable {
   readonly nodes: readonly ClusterNode[];
   readonly #network: ClusterNetwork;
   readonly #stack: AsyncDisposableStack;
-  /** Known state hash per log index. All nodes must have the same one. */
+  /** The state hash that any node has reported at each log index. All nodes must report the same hash at an index. */
   readonly #hashes = new Map<number, string>();
 
   constructor(nodes: readonly ClusterNode[], network: ClusterNetwork, stack: AsyncDisposableStack) {
@@ -296,7 +296,7 @@ export class Cluster implements AsyncDisposable {
     this.#network.heal();
   }
 
-  /** Waits until these nodes are ready; by default all running ones. */
+  /** Waits until the given nodes are ready; by default all running nodes. */
   async ready(nodes: readonly ClusterNode[] = this.running): Promise<void> {
     for (const node of nodes)
       await this.until(`${node.id} is ready`, async () => {
@@ -306,7 +306,7 @@ export class Cluster implements AsyncDisposable {
       });
   }
 
-  /** The leader with the highest term according to the metrics; undefined if there is none. */
+  /** The node that its metrics show as the leader with the highest Raft term; undefined if there is no leader. */
   async leaderNow(): Promise<ClusterNode | undefined> {
     const seen = await Promise.all(
       this.running.map(async (node) => ({
@@ -344,7 +344,7 @@ export class Cluster implements AsyncDisposable {
     return follower;
   }
 
-  /** The membership that a node reports. */
+  /** The cluster membership that the node `by` reports. */
   async members(by: ClusterNode): Promise<readonly ShownMember[]> {
     const reply = await by.ask("/ha/membership");
     const { membership } = (await reply.json()) as {
@@ -399,7 +399,7 @@ export class Cluster implements AsyncDisposable {
     });
   }
 
-  /** Waits with a time limit. On a timeout, prints the last log lines of all nodes. */
+  /** Waits for a condition of the cluster, with a time limit. On a timeout, prints the last log lines of all nodes. */
   async until<T>(
     what: string,
     ask: () => T | undefined | Promise<T | undefined>,
@@ -431,7 +431,7 @@ export class Cluster implements AsyncDisposable {
 /** Whether this machine supports `network: "namespaces"`. */
 export { canCut };
 
-/** Creates a cluster without starting its nodes. */
+/** Creates a test cluster of node processes without starting them. */
 export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const { nodes: count = 3, spares = 0, isHttps = false, hasFastElections = false } = options;
   const { hostName, priorities, env, envOf } = options;
@@ -494,7 +494,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
   return new Cluster(nodes, network, stack.move());
 }
 
-/** Creates a cluster, starts the listed nodes and waits until all are ready. */
+/** Creates a test cluster, starts its initial members and waits until all are ready. */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const cluster = await makeCluster(options);
   try {

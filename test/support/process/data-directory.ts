@@ -46,7 +46,7 @@ export function editChecked(path: string, change: Readonly<Record<string, unknow
   writeFileSync(path, encodeChecked({ ...value, ...change }));
 }
 
-/** Inverts all bits of `count` bytes. */
+/** Corrupts a file by inverting all bits of `count` bytes at `position`. */
 export function garble(path: string, position: number, count: number): void {
   const bytes = readFileSync(path).subarray(position, position + count);
   const descriptor = openSync(path, "r+");
@@ -72,7 +72,7 @@ export function preparedSegments(dataDir: string): number {
   }).length;
 }
 
-/** An entry in a segment file. */
+/** A log entry as found in a segment file on disk. */
 export interface StoredEntry {
   readonly index: number;
   readonly position: number;
@@ -80,20 +80,20 @@ export interface StoredEntry {
   readonly records: number;
 }
 
-/** A write in a segment file. */
+/** One disk write of the log, as found in a segment file. */
 export interface StoredWrite {
   readonly path: string;
   readonly syncedIndex: number;
   readonly entries: readonly StoredEntry[];
 }
 
-/** All writes of the log, oldest first. The segments must be undamaged. */
+/** Reads all disk writes of the log from a data directory, oldest first. The segments must be undamaged. */
 export function storedWrites(dataDir: string): readonly StoredWrite[] {
   const names = readdirSync(dataDir).filter((name) => name.endsWith(".log"));
   return names.sort().flatMap((name) => writesOf(join(dataDir, name)));
 }
 
-/** An entry with the path of its segment file. */
+/** A log entry with the path of its segment file. */
 export type EntryInFile = StoredEntry & { readonly path: string };
 
 /** The log entries in a data directory that contain records, with their file and position. */
@@ -105,7 +105,7 @@ export const entriesWithRecords = (dataDir: string): readonly EntryInFile[] =>
 function writesOf(path: string): StoredWrite[] {
   const bytes = readFileSync(path);
   const view = viewOf(bytes);
-  // The preallocation of a segment can be interrupted at any point.
+  // A segment file can be empty, because its preallocation can be interrupted at any point.
   if (bytes.length === 0) return [];
   const header = decodeSegmentHeader(bytes);
   if (header === "empty") return [];

@@ -5,7 +5,7 @@ const PAUSE_MS = 10;
 
 /** A running measurement of the `/health` response times of one or several nodes. */
 export interface HealthWatch extends AsyncDisposable {
-  /** Ends the measurement. Resolves with the times of all successful requests in ms, shortest first. */
+  /** Ends the measurement. Resolves with the response times of all successful `/health` requests in ms, shortest first. */
   end(): Promise<readonly number[]>;
 }
 
@@ -34,7 +34,7 @@ export async function watchHealth(urls: readonly string[]): Promise<HealthWatch>
   };
 }
 
-/** Asks every node until standard input ends, and prints the times. */
+/** Polls `/health` of every node until standard input ends, and prints the response times. */
 async function measure(urls: readonly string[]): Promise<void> {
   const times: number[] = [];
   let isOver = false;
@@ -44,7 +44,7 @@ async function measure(urls: readonly string[]): Promise<void> {
     while (!isOver) {
       const startMs = performance.now();
       if (await isOk(`${url}/health`)) times.push(performance.now() - startMs);
-      // The node was killed. Slow replies while it recovers after its start do not count.
+      // The node was killed: wait until it is ready again, so that slow replies during its recovery do not count.
       else while (!isOver && !(await isOk(`${url}/ready`))) await Bun.sleep(PAUSE_MS);
       await Bun.sleep(PAUSE_MS);
     }

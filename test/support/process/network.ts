@@ -4,11 +4,11 @@
 import { existsSync } from "node:fs";
 import { isAvailable } from "../available.ts";
 
-/** The network of one cluster. */
+/** The network between the nodes of one test cluster. */
 export interface ClusterNetwork extends Disposable {
-  /** Addresses of the nodes. */
+  /** IP addresses of the test cluster's nodes. */
   readonly hosts: readonly string[];
-  /** Command that runs the program of a node in its network. */
+  /** Returns the command prefix that runs a node's program inside that node's network. */
   readonly wrapper: (node: number) => readonly string[];
   /** Drops all packets from one node to another. Only possible if `canCut`. */
   readonly cut: (from: number, to: number) => void;
@@ -18,16 +18,16 @@ export interface ClusterNetwork extends Disposable {
 
 /** No interface has this Ethernet address, so packets to it are dropped silently. */
 const NOWHERE = "02:ff:ff:ff:ff:fe";
-/** Parts of an interface name: process id and random characters. A name has 15 characters at most. */
+/** Lengths of the parts of a network interface's name: process id and random characters. A name has 15 characters at most. */
 const PID_CHARS = 5;
 const RANDOM_CHARS = 3;
 const QUIET = { stdout: "ignore", stderr: "ignore" } as const;
-/** Last byte of the address that this machine has in the network of a cluster. */
+/** Last byte of the host machine's IP address in the network of a test cluster. */
 const OWN_HOST = 254;
 
 const anyByte = (): number => 1 + Math.floor(Math.random() * 253);
 
-/** Each node gets its own address in 127.0.0.0/8. */
+/** Creates a test network in which each node has its own loopback address in 127.0.0.0/8. */
 export function loopbackNetwork(nodes: number): ClusterNetwork {
   const [second, third] = [anyByte(), anyByte()];
   return {
@@ -41,7 +41,7 @@ export function loopbackNetwork(nodes: number): ClusterNetwork {
   };
 }
 
-/** Runs `ip` with one command per line. */
+/** Runs a batch of commands, one per line, with the Linux tool `ip`. */
 function ip(args: readonly string[], lines: readonly string[]): void {
   const child = Bun.spawnSync(["ip", ...args, "-batch", "-"], {
     stdin: Buffer.from(`${lines.join("\n")}\n`),
@@ -54,17 +54,17 @@ function ip(args: readonly string[], lines: readonly string[]): void {
 
 const nameOf = (pid: number): string => `ay${pid.toString(36).padStart(PID_CHARS, "0")}`;
 
-/** Finds an address block that no other cluster on this machine uses. */
+/** Finds an IP address block that no other test cluster on this machine uses. */
 function freeBlock(): string {
   const shown = Bun.spawnSync(["ip", "-4", "route"]).stdout.toString();
   for (;;) {
-    // RFC 2544 reserves these addresses for benchmarks, so no real network uses them.
+    // RFC 2544 reserves the addresses 198.18.0.0/15 for benchmarks, so no real network uses them.
     const block = `198.${anyByte() % 2 === 0 ? 18 : 19}.${anyByte()}`;
     if (!shown.includes(`${block}.`)) return block;
   }
 }
 
-/** Deletes namespaces and bridges of test runs that ended without cleaning up. */
+/** Deletes the network namespaces and bridges of test runs that ended without cleaning up. */
 function sweep(): void {
   const list = (...what: string[]): string[] =>
     Bun.spawnSync(["ip", ...what], { stdout: "pipe", stderr: "ignore" })
@@ -79,7 +79,7 @@ function sweep(): void {
 }
 
 /**
- * Puts each node into a namespace. All nodes and this machine are on one bridge.
+ * Puts each node into its own network namespace. All nodes and this machine are on one bridge.
  * This machine gets routes, but no interface address, not even a link-local one. Chromium aborts its requests with
  * `ERR_NETWORK_CHANGED` whenever an address appears or disappears, and browser tests run at the same time.
  */
@@ -101,7 +101,7 @@ export function namespaceNetwork(nodes: number): ClusterNetwork {
     for (const node of all) Bun.spawnSync(["ip", "netns", "delete", space(node)], QUIET);
     Bun.spawnSync(["ip", "link", "delete", name], QUIET);
   };
-  // A test run that exits early must not leave namespaces behind.
+  // A test run that exits early must not leave network namespaces behind.
   process.on("exit", remove);
   try {
     ip(
@@ -176,7 +176,7 @@ export function freePorts(host: string, count: number): readonly number[] {
       Bun.listen({ hostname: host, port, socket: { data: () => undefined } }).stop(true);
       ports.add(port);
     } catch {
-      // The port is in use.
+      // The port is in use: try another port.
     }
   }
   return [...ports];

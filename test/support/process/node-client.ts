@@ -1,11 +1,11 @@
-// Calls to a node that fault tests use, with the token. Each throws if the connection breaks.
+// The HTTP requests that fault tests send to a node, with its bearer token. Each function throws if the connection breaks.
 
 import { expect } from "bun:test";
 import { isLoopbackAuthority } from "../../../src/lib/loopback.ts";
 
-/** Token of nodes with an address outside loopback, where the default token is not accepted. */
+/** Bearer token of test nodes with an address outside loopback, where the default token is not accepted. */
 export const NETWORK_TOKEN = "token-of-nodes-with-an-address";
-/** The token of a test node. */
+/** The bearer token of the test node at `url`. */
 export const tokenOf = (url: string): string =>
   isLoopbackAuthority(new URL(url).host) ? "dev" : NETWORK_TOKEN;
 /** Request headers with the token of the node at `url`. */
@@ -22,7 +22,7 @@ export interface WriteReply {
   readonly partition: number;
   readonly batchId: number;
   readonly isDuplicate: boolean;
-  /** Error code; empty after a success. */
+  /** The reply's error code; empty after a success. */
   readonly error: string;
 }
 
@@ -37,7 +37,7 @@ interface WriteFields {
   readonly error?: string;
 }
 
-/** Options of a write. */
+/** The target and options of a produce request in a test. */
 export interface WriteTarget {
   readonly topic: string;
   /** Partition to write to. If undefined, the node chooses one. */
@@ -51,7 +51,7 @@ export interface ReadRecord {
   readonly value: string;
 }
 
-/** Sends a request with the token. */
+/** Sends an HTTP request to a test node, with the node's bearer token. */
 export const call = (url: string, path: string, init: RequestInit = {}): Promise<Response> =>
   fetch(`${url}${path}`, { ...init, headers: headersOf(url) });
 
@@ -139,7 +139,7 @@ export async function readAll(
   return records;
 }
 
-/** Commits an offset of a group and returns the HTTP status. */
+/** Commits an offset of a consumer group and returns the HTTP status. */
 export async function commit(
   url: string,
   topic: string,
@@ -152,7 +152,7 @@ export async function commit(
   return reply.status;
 }
 
-/** The committed offset of a group; -1 if there is none. */
+/** The committed offset of a consumer group; -1 if there is none. */
 export async function committedOffset(
   url: string,
   topic: string,
@@ -164,14 +164,14 @@ export async function committedOffset(
   return committed_offset ?? -1;
 }
 
-/** The field `last_synced_batch_id` of `/admin/sealed/status`. */
+/** Fetches the id of the last batch that the node has synced (`last_synced_batch_id` of `/admin/sealed/status`). */
 export async function lastSyncedBatchId(url: string): Promise<number> {
   const reply = await call(url, "/admin/sealed/status");
   const fields = (await reply.json()) as { readonly last_synced_batch_id: number };
   return fields.last_synced_batch_id;
 }
 
-/** Values of `/metrics` from a single request. Several label sets of one name are added up. */
+/** Reads the named metrics from one scrape of `/metrics`. Series with the same name but different labels are summed. */
 export async function metrics(url: string, names: readonly string[]): Promise<readonly number[]> {
   const lines = (await (await call(url, "/metrics")).text()).split("\n");
   return names.map((name) =>

@@ -13,10 +13,10 @@ const POLL_MS_MAX = 100;
 // `NODE_LINES=1` prints the last log lines of every node.
 const { NODE_LINES } = process.env;
 const showsLines = NODE_LINES === "1";
-/** Number of log lines that are kept in memory. */
+/** Number of a test node's latest log lines that are kept in memory. */
 const LINES_KEPT = 2000;
 
-/** The fields of a log line that tests read. */
+/** The fields of a node's JSON log line that tests read. */
 export interface LogLine {
   readonly event?: string;
   /** Why the node exited, in a fatal log line: a key of `EXIT_CODES`. */
@@ -40,13 +40,13 @@ export interface NodeOptions {
   /** Environment variables of the node. From the test process, it inherits only paths and `RF_HTTP_THREADS`. */
   readonly env?: Readonly<Record<string, string>>;
   readonly args?: readonly string[];
-  /** Command in front of the program, such as `strace`. */
+  /** A command that wraps the node's program, such as `strace`. */
   readonly wrapper?: readonly string[];
-  /** Program to run instead of the one under test. */
+  /** An executable to run as the node instead of the program under test. */
   readonly program?: readonly string[];
 }
 
-/** A started process, whether it serves requests or not. */
+/** A started node process, whether it serves requests or not. */
 export interface NodeProcess extends AsyncDisposable {
   readonly pid: number;
   /**
@@ -58,16 +58,16 @@ export interface NodeProcess extends AsyncDisposable {
   readonly lineCount: () => number;
   readonly exited: Promise<Exit>;
   readonly isAlive: () => boolean;
-  /** Sends a signal and waits, with a time limit, until the process has ended. */
+  /** Sends a signal to the node's process and waits, with a time limit, until the process has exited. */
   readonly kill: (signal: "SIGKILL" | "SIGTERM" | "SIGINT") => Promise<Exit>;
-  /** Waits, with a time limit, for a log line with this event. */
+  /** Waits, with a time limit, until the node has logged a line with this event name. */
   readonly line: (event: string) => Promise<LogLine>;
 }
 
 /** A node that serves requests. */
 export interface RunningNode extends NodeProcess {
   readonly url: string;
-  /** Milliseconds from the start of the process until `/ready` succeeded. */
+  /** Milliseconds from the start of the node's process until `/ready` succeeded. */
   readonly readyMs: number;
 }
 
@@ -86,7 +86,7 @@ export const program: readonly string[] = (() => {
   return existsSync(built) ? [built] : [process.execPath, join(ROOT, "src/main.ts")];
 })();
 
-/** Starts a process without waiting until it serves requests, for tests of failed starts and of kills during the start. */
+/** Starts a node without waiting until it serves requests, for tests of failed starts and of kills during startup. */
 export function spawnNode(options: NodeOptions): NodeProcess {
   const { PATH = "", HOME = "/", TMPDIR = "/tmp", RF_HTTP_THREADS = "0" } = process.env;
   const threads = { RF_HTTP_THREADS, RF_HTTP_THREADS_FROM: "0" };
@@ -179,7 +179,7 @@ export async function refusedStart(
   return { ...exit, lines: node.lines, fatal: node.lines.find((line) => line.event === "fatal") };
 }
 
-/** Runs a command of the program until it ends. With `env`, it inherits only PATH. `output` is stdout and stderr. */
+/** Runs an `ayder` command until it exits. With `env`, the command inherits only PATH. `output` is stdout and stderr. */
 export async function runCommand(
   args: readonly string[],
   { env, wrapper = [] }: Pick<NodeOptions, "env" | "wrapper"> = {},

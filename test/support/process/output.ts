@@ -1,4 +1,4 @@
-// The output of a command, recorded for a test.
+// Records the output of a CLI command for a test.
 
 import { styleOf, type Voice } from "../../../src/cli/terminal.ts";
 

@@ -14,6 +14,6 @@ function wordsOf(pid: string): readonly string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
   } catch {
-    return []; // The process has ended.
+    return []; // The process has exited since /proc was listed.
   }
 }

@@ -4,20 +4,20 @@ import { readdirSync, readFileSync } from "node:fs";
 
 const SETTLE_MS_MAX = 30_000;
 
-/** Memory in MiB; `VmHWM` is the maximum since the start. */
+/** Resident memory of a process in MiB: the current value (`VmRSS`), or the peak since its start (`VmHWM`). */
 export function resident(pid: number, name: "VmRSS" | "VmHWM" = "VmRSS"): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1]) / 1024;
 }
 
 /**
- * Processor time of the main thread of a process in ms. A node cannot answer other requests meanwhile, so this is the longest delay on
- * an idle machine. Other processes do not change it.
+ * CPU time of a process's main thread in ms, which other processes do not affect. A node cannot answer other requests while that
+ * thread works, so this is the longest delay on an idle machine.
  */
 export const mainThreadMs = (pid: number): number =>
   Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ")[0]) / 1e6;
 
-/** Number of open file descriptors. */
+/** Number of open file descriptors of process `pid`. */
 export const descriptors = (pid: number): number => readdirSync(`/proc/${pid}/fd`).length;
 
 /** Memory and file descriptors of a process before and after a test run. */
@@ -29,7 +29,10 @@ export interface ResourceUse {
   readonly endDescriptors: number;
 }
 
-/** Measures a process before a run. The returned function waits until the process has released most of what it used since. */
+/**
+ * Measures a process's memory and file descriptors before a test run. The returned function waits until the process has released
+ * most of what it has used since.
+ */
 export function measureUse(pid: number): () => Promise<ResourceUse> {
   const [startMebibytes, startDescriptors] = [resident(pid), descriptors(pid)];
   return async () => {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { testDirectory } from "../disk/test-directory.ts";
 import { program, type RunningNode, startNode, waitUntil, within } from "./node.ts";
 
-/** A code block of a page. */
+/** A code block of a documentation page. */
 export interface Block {
   /** The language tag after the opening code fence. */
   readonly kind: string;
@@ -15,10 +15,10 @@ export interface Block {
   readonly isOutput: boolean;
 }
 
-/** Commands with the output that the page shows after them, if it shows any. */
+/** A code sample of the documentation: shell commands, and the output that the page shows after them, if any. */
 export interface Sample {
   readonly script: string;
-  /** The text of the `json` or `text` block directly after the commands. */
+  /** The sample's expected output: the text of the `json` or `text` block directly after its commands. */
   readonly json: string | undefined;
   readonly text: string | undefined;
 }
@@ -31,13 +31,13 @@ export interface Output {
   readonly followed: string;
 }
 
-/** Commands that run until somebody stops them. */
+/** Commands in the documentation that run until the user stops them. */
 const ENDLESS: readonly {
-  /** Matches the command. The capture group is a topic or a namespace. */
+  /** Matches a documented command that runs until it is stopped. The capture group is a topic or a key-value namespace. */
   readonly command: RegExp;
-  /** A request that makes the command print something. */
+  /** An HTTP request that makes the waiting command, such as a tail or a watch, print something. */
   readonly cause?: (name: string) => readonly [method: string, path: string];
-  /** Text that the command must print. */
+  /** Text that the documented command must print before the test stops it. */
   readonly shows: string;
 }[] = [
   {
@@ -59,7 +59,7 @@ const ROOT = join(import.meta.dir, "../../..");
 const FIRST_OUTPUT_MS_MAX = 30_000;
 const STOP_MS_MAX = 10_000;
 
-/** Returns the code blocks of a page, in their order. */
+/** Returns the code blocks of a documentation page, in their order. */
 export const blocksOf = (page: string): Block[] =>
   [...page.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([block, kind = "", body = ""]) => ({
     kind,
@@ -67,7 +67,7 @@ export const blocksOf = (page: string): Block[] =>
     isOutput: page.includes(`\n\`\`\`\n\n${block}`),
   }));
 
-/** Returns the `sh` blocks, each with the output that follows it. */
+/** Returns the `sh` blocks of a documentation page, each with the output that follows it. */
 export function samplesOf(blocks: readonly Block[]): Sample[] {
   return blocks.flatMap(({ kind, body }, i) => {
     if (kind !== "sh") return [];
@@ -80,7 +80,7 @@ export function samplesOf(blocks: readonly Block[]): Sample[] {
 const endlessOf = (line: string) => ENDLESS.find(({ command }) => command.test(line));
 
 /**
- * Runs samples on a new node. Endless commands run after all others: each must print its expected text, and end after Ctrl-C.
+ * Runs the documentation's samples on a new node. Endless commands run after all others: each must print its expected text, and end after Ctrl-C.
  * @throws Error if a command writes to standard error, or if an endless command does not work.
  */
 export async function runSamples(samples: readonly Sample[]): Promise<readonly Output[]> {
@@ -103,7 +103,7 @@ export async function runSamples(samples: readonly Sample[]): Promise<readonly O
       ...process.env,
       PATH: `${programs}:${process.env["PATH"]}`,
       AYDER_URL: node.url,
-      // Nodes that a sample starts listen on a free port.
+      // Nodes that a code sample of the documentation starts listen on a free port.
       RF_HTTP_ADDR: "127.0.0.1:0",
     },
     adapt: (script: string) =>
@@ -136,7 +136,7 @@ interface Shell {
   readonly adapt: (script: string) => string;
 }
 
-/** One shell runs all samples, so that later ones can use variables of earlier ones. */
+/** Runs the code samples that end by themselves. One shell runs them all, so that later samples can use variables of earlier ones. */
 async function runFinite(
   samples: readonly Sample[],
   shell: Shell,
@@ -161,7 +161,7 @@ async function runFinite(
   }));
 }
 
-/** Runs an endless command until it has shown its first output, and stops it as Ctrl-C does. */
+/** Runs a documented command that never ends by itself until its first output, and then stops it as Ctrl-C does. */
 async function follow(
   line: string,
   variables: readonly string[],
@@ -170,7 +170,7 @@ async function follow(
 ): Promise<string> {
   const { command, cause, shows } = endlessOf(line) ?? {};
   if (command === undefined || shows === undefined) throw new Error(`${line} ends by itself`);
-  // A node that the command starts has its own data directory.
+  // If the documented command starts a node, that node gets its own data directory.
   const child = Bun.spawn(["bash", "-c", adapt([...variables, line].join("\n"))], {
     cwd: mkdtempSync(join(directory, "endless-")),
     env,

@@ -4,7 +4,7 @@ import { temporaryDirectory } from "../disk/real-disk.ts";
 import { program, waitUntil } from "./node.ts";
 import { processesOf } from "./processes-of.ts";
 
-/** A running sandbox. */
+/** A running `ayder sandbox` process. */
 export interface RunningSandbox extends AsyncDisposable {
   readonly url: string;
   /** The directory in which the sandbox creates temporary data directories. */
@@ -12,7 +12,7 @@ export interface RunningSandbox extends AsyncDisposable {
   readonly kill: (signal: "SIGTERM" | "SIGINT" | "SIGKILL") => Promise<number>;
 }
 
-/** Starts a sandbox and waits until it prints its URL. */
+/** Starts `ayder sandbox` and waits until it prints its URL. */
 export async function startSandbox(): Promise<RunningSandbox> {
   const { path, clean } = temporaryDirectory();
   const child = Bun.spawn([...program, "sandbox", "--port", "0", "--json"], {

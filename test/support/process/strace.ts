@@ -5,7 +5,7 @@ import { waitUntil } from "./node.ts";
 
 /** A running `strace`. */
 interface Strace {
-  /** Detaches from the process and returns the output. */
+  /** Detaches `strace` from the traced process and returns its output. */
   readonly detach: () => Promise<string>;
 }
 
@@ -39,13 +39,13 @@ async function attach(pid: number, args: readonly string[]): Promise<Strace> {
   };
 }
 
-/** Delays the next sync of each thread. */
+/** Uses `strace` to delay the next fdatasync of each thread of process `pid`. */
 export const delayNextSync = (pid: number, milliseconds: number): Promise<Strace> => {
   const inject = `inject=fdatasync:delay_enter=${milliseconds * 1000}:when=1`;
   return attach(pid, ["-e", "trace=fdatasync", "-e", inject]);
 };
 
-/** Counts system calls by name until `counts` is called. */
+/** Counts the system calls of a process by name, until `counts` is called. */
 export async function countCalls(
   pid: number,
 ): Promise<{ readonly counts: () => Promise<ReadonlyMap<string, number>> }> {
@@ -54,7 +54,7 @@ export async function countCalls(
     counts: async () => {
       const calls = new Map<string, number>();
       for (const line of (await strace.detach()).split("\n")) {
-        // Columns: % time, seconds, usecs/call, calls, errors (may be missing), name.
+        // Columns of the `strace` summary: % time, seconds, usecs/call, calls, errors (may be missing), name.
         const columns = line.trim().split(/\s+/);
         const name = columns.at(-1) ?? "";
         if (/^[\d.]+$/.test(columns[0] ?? "") && name !== "total")

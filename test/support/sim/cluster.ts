@@ -15,16 +15,16 @@ import { waitFor } from "./requests.ts";
 
 /** Options of a simulated cluster. */
 export interface SimClusterOptions {
-  /** Number of nodes that form the cluster; default 3. */
+  /** Number of voters that bootstrap the simulated cluster; default 3. */
   readonly voters?: number;
-  /** Number of additional nodes that are not members yet. */
+  /** Number of spare nodes, which are not members of the simulated cluster yet. */
   readonly spares?: number;
   readonly writeConcern?: WriteConcern;
   readonly catchUpBytes?: number;
   readonly limits?: Partial<LogLimits>;
-  /** Priority of each node, from the first one; default 100. */
+  /** Leadership priority of each simulated node, in the order of the nodes; default 100. */
   readonly priorities?: readonly number[];
-  /** Highest feature level of each node, read at every start; default: the newest one. */
+  /** The highest feature level that each node's Ayder version supports, read at every start; default: the newest level. */
   readonly featureLevels?: Readonly<Record<string, number>>;
   /** The node that is configured to bootstrap the cluster. */
   readonly bootstrap?: string;
@@ -33,9 +33,9 @@ export interface SimClusterOptions {
 }
 
 const PORT = 7000;
-/** Time limit of waits, in simulated milliseconds. */
+/** Time limit when a test waits for a condition of the simulated cluster, in simulated milliseconds. */
 const UNTIL_MS = 30_000;
-/** Number of steps within one millisecond after which the cluster counts as being in an endless loop. */
+/** Number of steps within one simulated millisecond after which the cluster counts as being in an endless loop. */
 const STEPS_MAX = 100_000;
 
 /** Creates a simulated cluster with the topic `t`, and runs it until every node knows that topic. */
@@ -50,7 +50,7 @@ export function clusterWithTopic(options: SimClusterOptions = {}): {
   return { cluster, topic, leader: cluster.leader() };
 }
 
-/** Several nodes with a network and a clock. */
+/** A simulated cluster for unit tests: several nodes with a simulated network and a shared clock. */
 export class SimCluster {
   readonly options: SimClusterOptions;
   readonly network: SimNetwork;
@@ -77,7 +77,7 @@ export class SimCluster {
     );
   }
 
-  /** Creates a cluster that has formed and accepts writes. */
+  /** Creates a simulated cluster, and runs it until it is bootstrapped and accepts writes. */
   static ready(options: SimClusterOptions = {}, seed = 1): SimCluster {
     const cluster = new SimCluster(options, seed);
     for (const node of cluster.founders) node.start();
@@ -90,19 +90,19 @@ export class SimCluster {
     return this.nodes.slice(0, this.options.voters ?? 3);
   }
 
-  /** Returns node `i`, from 1. */
+  /** Returns the cluster's node number `i`, counted from 1. */
   node(i: number): SimMember {
     const node = this.nodes[i - 1];
     if (node === undefined) throw new Error(`There is no node ${i}`);
     return node;
   }
 
-  /** Nodes that have opened their log. */
+  /** The simulated nodes that have opened their log. */
   live(): SimMember[] {
     return this.nodes.filter((node) => node.hasReplica);
   }
 
-  /** Waits for a leader and returns it. */
+  /** Runs the simulated cluster until it has a leader, and returns the leader. */
   leader(): SimMember {
     this.until(() => this.#leading() !== undefined);
     return this.#leading() as SimMember;
@@ -113,7 +113,7 @@ export class SimCluster {
     return leading.sort((left, right) => right.replica.raft.term - left.replica.raft.term)[0];
   }
 
-  /** The founding nodes except the leader. */
+  /** The cluster's initial members except the leader. */
   followers(): [SimMember, SimMember, ...SimMember[]] {
     const leader = this.leader();
     const others = this.founders.filter((node) => node !== leader);
@@ -137,7 +137,7 @@ export class SimCluster {
       for (const other of this.nodes) this.network.unblock(id, other.id);
   }
 
-  /** Runs the cluster until the condition is true. */
+  /** Runs the simulated cluster until `isDone` returns true. */
   until(isDone: () => boolean, withinMs = UNTIL_MS): void {
     const untilMs = this.nowMs + withinMs;
     for (let steps = 0, atMs = this.nowMs; ; steps += 1) {
@@ -153,7 +153,7 @@ export class SimCluster {
     }
   }
 
-  /** Runs the cluster for a time. */
+  /** Runs the simulated cluster for `elapsedMs` simulated milliseconds. */
   pass(elapsedMs: number): void {
     const endMs = this.nowMs + elapsedMs;
     this.until(() => this.nowMs >= endMs, elapsedMs + 1);
@@ -187,7 +187,7 @@ export class SimCluster {
     });
   }
 
-  /** Runs one event: a turn of a node, a disk operation or a delivery. If there is none, advances the clock. */
+  /** Runs one simulation event: a node's event loop pass, a disk operation or a message delivery. Without one, advances the clock. */
   #step(): void {
     for (const node of this.nodes) if (this.#guard(node, () => node.act())) return;
     if (this.network.nextMs <= this.nowMs && this.network.step()) return;
@@ -209,19 +209,19 @@ export class SimCluster {
     }
   }
 
-  /** Runs the cluster until a promise settles. */
+  /** Runs the simulated cluster until a promise settles. */
   wait<T>(answer: T | Promise<T>): T {
     return waitFor(this, answer);
   }
 
-  /** The value of a result that must be a success. */
+  /** Runs the simulated cluster until a request that must succeed is answered, and returns the result's value. */
   good<T>(answer: Promise<Result<T, Refusal>>): T {
     const result = this.wait(answer);
     if (!result.ok) throw new Error(`Refused: ${result.error.code} ${result.error.message}`);
     return result.value;
   }
 
-  /** The code of an expected error. */
+  /** Runs the simulated cluster until a request that must fail is answered, and returns the error code. */
   refusal<T>(answer: Promise<Result<T, Refusal>>): string {
     const result = this.wait(answer);
     return result.ok ? "none" : result.error.code;
@@ -253,7 +253,7 @@ export class SimCluster {
     return this.#nextWaiter++;
   }
 
-  /** The state of all nodes, for error messages. */
+  /** Describes the state of all simulated nodes as text, for error messages. */
   state(): string {
     return this.nodes.map((node) => node.state()).join("; ");
   }

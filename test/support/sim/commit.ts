@@ -1,4 +1,4 @@
-// Commits an offset of one partition.
+// A test helper that commits a consumer group's offset for one partition.
 
 import type { Broker } from "../../../src/broker/mod.ts";
 import { succeed } from "../../../src/lib/result.ts";

@@ -1,4 +1,4 @@
-// The simulated medium: file names, files and free space. Names are durable only after a sync of the directory. Before
+// The storage of a simulated disk: file names, files and free space. Names are durable only after a sync of the directory. Before
 // that, a crash keeps or loses each creation, rename and deletion. A later change of a name survives only if the earlier
 // ones did.
 
@@ -12,13 +12,13 @@ export class SimCrash extends Error {
   override readonly name = "SimCrash";
 }
 
-/** Planted bugs, to prove that tests detect them. */
+/** Bugs that can be planted in the simulated disk, to prove that tests detect them. */
 export interface PlantedBugs {
-  /** File syncs succeed without effect. */
+  /** Planted bug: an fsync of a file succeeds, but makes nothing durable. */
   ignoresSyncs: boolean;
-  /** Directory syncs succeed without effect. */
+  /** Planted bug: an fsync of the directory succeeds, but makes nothing durable. */
   ignoresDirectorySyncs: boolean;
-  /** The disk does not detect that a buffer changes during a write, and writes a mix of old and new bytes. */
+  /** Planted bug: the disk does not detect that a buffer changes during a write, and writes a mix of old and new bytes. */
   ignoresBufferChanges: boolean;
 }
 
@@ -27,7 +27,7 @@ type NameChange = ReadonlyMap<string, SimFile | undefined>;
 
 const QUARANTINE = "quarantine/";
 
-/** Implements `Files` in memory, with simulated crashes. It survives the `SimDisk` objects that use it. */
+/** A data directory in memory that implements `Files` and simulates crashes. It outlives the `SimDisk` objects that use it. */
 export class SimDirectory implements Files {
   readonly sectorBytes: number;
   readonly planted: PlantedBugs = {
@@ -35,7 +35,7 @@ export class SimDirectory implements Files {
     ignoresDirectorySyncs: false,
     ignoresBufferChanges: false,
   };
-  /** Free space in bytes. Growing files use it; truncated and deleted files release it. */
+  /** Free space of the simulated disk in bytes. Growing files use it; truncated and deleted files release it. */
   freeBytesLimit: number;
   readonly #prng: Prng;
   #names = new Map<string, SimFile>();
@@ -51,7 +51,7 @@ export class SimDirectory implements Files {
     this.freeBytesLimit = freeBytesLimit;
   }
 
-  /** Increases at each restart, so that a disk from before a crash cannot be used afterwards. */
+  /** A counter that increases at each simulated restart, so that a `SimDisk` from before a crash cannot be used afterwards. */
   get generation(): number {
     return this.#generation;
   }
@@ -67,7 +67,7 @@ export class SimDirectory implements Files {
     return [...this.#names.keys()].filter((name) => !name.startsWith(QUARANTINE));
   }
 
-  /** Copies the current content to another directory, where all of it is durable. */
+  /** Copies the current content of all files to a new simulated directory, in which all of it is durable. */
   copy(freeBytesLimit: number): SimDirectory {
     const copy = new SimDirectory(
       this.#prng.fork(`copy ${this.#generation}`),
@@ -79,14 +79,14 @@ export class SimDirectory implements Files {
     return copy;
   }
 
-  /** Replaces a file with the file of the same name in another directory. */
+  /** Replaces a file with the file of the same name in the directory `from`, such as an old copy of this directory. */
   putBack(name: string, from: SimDirectory): void {
     this.#names.set(name, from.file(name).copy());
     this.#durableNames = new Map(this.#names);
     this.#changes = [];
   }
 
-  /** Names in the quarantine folder. */
+  /** The names in the quarantine folder, to which a node moves corrupt data. */
   quarantined(): string[] {
     const names = [...this.#names.keys()].filter((name) => name.startsWith(QUARANTINE));
     return names.map((name) => name.slice(QUARANTINE.length));
@@ -127,7 +127,7 @@ export class SimDirectory implements Files {
     this.#primitive();
   }
 
-  /** Writes to a file that may have been renamed or deleted. Writes as much as fits, then throws `no_space`. */
+  /** Writes to an open simulated file that may have been renamed or deleted. Writes as much as fits, then throws `no_space`. */
   writeTo(file: SimFile, name: string, position: number, bytes: Uint8Array): void {
     const growth = Math.max(0, position + bytes.length - file.size);
     const missing = Math.max(0, growth - this.freeBytesLimit);
@@ -153,7 +153,7 @@ export class SimDirectory implements Files {
     this.syncFile(file, name);
   }
 
-  /** Syncs a file that may have been renamed or deleted. */
+  /** Syncs an open simulated file, which may have been renamed or deleted. */
   syncFile(file: SimFile, name: string): void {
     if (this.#failsNextSync) {
       this.#failsNextSync = false;
@@ -206,7 +206,7 @@ export class SimDirectory implements Files {
   }
 
   keepRoom(): void {
-    // Files are overwritten in place, which needs no additional space.
+    // No space needs to be reserved: simulated files are overwritten in place.
   }
 
   giveRoom(): boolean {
@@ -217,17 +217,17 @@ export class SimDirectory implements Files {
     return Math.max(0, this.freeBytesLimit);
   }
 
-  /** Simulates a power failure inside the `count`th changing operation from now, which throws `SimCrash`. */
+  /** Schedules a simulated power failure inside the `count`th modifying file operation from now, which then throws `SimCrash`. */
   crashAfterPrimitives(count: number): void {
     this.#primitivesUntilCrash = count;
   }
 
-  /** Makes the next file sync fail. The medium then loses some of the unsynced data. */
+  /** Makes the next file sync fail. The simulated disk then loses some of the unsynced data. */
   failNextSync(): void {
     this.#failsNextSync = true;
   }
 
-  /** Simulates a power failure. Afterwards the directory contains what a start would find. */
+  /** Simulates a power failure. Afterwards the directory contains what a restarting node would find. */
   crash(): void {
     const room = this.freeBytesLimit + this.#usedBytes();
     this.#names = this.#survivingNames(this.#survival());
@@ -237,7 +237,7 @@ export class SimDirectory implements Files {
     this.restart();
   }
 
-  /** Simulates the end of the process only. Unsynced data remains visible, but a later crash can still lose it. */
+  /** Simulates a crash of only the process. Unsynced data remains visible, but a later power failure can still lose it. */
   restart(): void {
     this.#primitivesUntilCrash = Number.POSITIVE_INFINITY;
     this.#failsNextSync = false;
@@ -279,7 +279,7 @@ export class SimDirectory implements Files {
     this.#durableNames = new Map(this.#names);
   }
 
-  /** A point at which the power may fail: after a change, which may or may not survive, or just before a sync. */
+  /** Marks a point at which the simulated power may fail: after a file change, which may or may not survive, or just before a sync. */
   #primitive(): void {
     this.#primitivesUntilCrash -= 1;
     if (this.#primitivesUntilCrash <= 0) throw new SimCrash("The power failed in a file primitive");

@@ -26,15 +26,15 @@ export { SimCrash } from "./directory.ts";
 /** Options of a simulated disk. */
 export interface SimDiskOptions {
   readonly prng: Prng;
-  /** Size of an atomic write; random by default. */
+  /** Sector size of the simulated disk, which is the unit of an atomic write; random by default. */
   readonly sectorBytes?: 512 | 4096;
-  /** Free space in bytes; default 1 TiB. */
+  /** Free space of the simulated disk in bytes; default 1 TiB. */
   readonly freeBytesLimit?: number;
-  /** Whether a read completes by itself in a microtask, or only when the simulation calls `step`. */
+  /** Whether a read of the simulated disk completes by itself in a microtask, or only when the simulation calls `step`. */
   readonly reads?: "microtask" | "step";
-  /** Appends may only overwrite zeros, because no byte of a segment is written twice. */
+  /** Whether the simulated disk checks that appends overwrite only zeros, because no byte of a segment is written twice. */
   readonly writesOnce?: boolean;
-  /** Number of concurrent appends. Only a planted bug needs more than 1, the default. */
+  /** Maximum number of concurrent appends to the simulated disk. Only a planted bug needs more than 1, the default. */
   readonly appendsMax?: number;
 }
 
@@ -65,7 +65,7 @@ class SimHandle implements DiskFile {
   }
 }
 
-/** Implements `Disk` in memory. */
+/** A simulated disk that implements the `Disk` interface in memory. */
 export class SimDisk implements MeasuredDisk {
   readonly kind = "simulated";
   readonly files: SimDirectory;
@@ -76,7 +76,7 @@ export class SimDisk implements MeasuredDisk {
   reads = 0;
   submits = 0;
   onWake: () => void = () => undefined;
-  /** While true, no append completes. */
+  /** While true, the simulated disk is stalled: no append completes. */
   isStalled = false;
 
   readonly #options: SimDiskOptions;
@@ -91,7 +91,7 @@ export class SimDisk implements MeasuredDisk {
   #nextReadFailure: FileErrorKind | undefined;
   #isClosed = false;
 
-  /** @param files The files of an earlier disk, after a restart. */
+  /** @param files The files that an earlier simulated disk has left, when a node restarts. */
   constructor(options: SimDiskOptions, files?: SimDirectory) {
     this.#options = options;
     this.#prng = options.prng;
@@ -106,7 +106,7 @@ export class SimDisk implements MeasuredDisk {
     this.#generation = this.files.generation;
   }
 
-  /** Number of incomplete operations, including stalled appends. */
+  /** Number of disk operations that have not completed, including stalled appends. */
   get pending(): number {
     return this.#appends.length + this.#jobs.length + this.#readSteps.length;
   }
@@ -178,7 +178,7 @@ export class SimDisk implements MeasuredDisk {
   run(job: DiskJob, token: number): void {
     this.#checkAlive();
     assert(!this.#isClosed, "Cannot run a job: the disk is closed");
-    // A real worker thread also receives a copy of the job.
+    // Copy the background job, because a real worker thread also receives a copy.
     this.#jobs.push({ job: structuredClone(job), token });
   }
 
@@ -189,18 +189,18 @@ export class SimDisk implements MeasuredDisk {
     return completions;
   }
 
-  /** Completes all operations, including stalled ones, and refuses new ones. */
+  /** Closes the simulated disk: completes all operations, including stalled ones, and refuses new ones. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // The disk must not call `onWake` inside a method.
+    // Yield first: a disk must not call `onWake` synchronously from inside one of its methods.
     await Promise.resolve();
     this.isStalled = false;
     this.completeAll();
   }
 
   /**
-   * Completes one random operation: an append, the oldest job or any read.
+   * Completes one random disk operation: an append, the oldest background job or any read.
    * @returns false if there is none.
    * @throws SimCrash at a simulated power failure. Call `crash` and `reopened` afterwards.
    */
@@ -223,27 +223,27 @@ export class SimDisk implements MeasuredDisk {
     return true;
   }
 
-  /** Completes all operations except stalled appends. */
+  /** Completes all pending operations of the simulated disk except stalled appends. */
   completeAll(): void {
     while (this.step());
   }
 
-  /** Makes the next append fail. Its bytes may be written completely, partly or not at all. */
+  /** Makes the simulated disk's next append fail. Its bytes may be written completely, partly or not at all. */
   failNextAppend(kind: FileErrorKind): void {
     this.#nextAppendFailure = kind;
   }
 
-  /** Makes the next read fail. */
+  /** Makes the simulated disk's next read fail. */
   failNextRead(kind: FileErrorKind): void {
     this.#nextReadFailure = kind;
   }
 
-  /** Makes the next sync fail, in an append or in a job. Data that it should have made durable may be lost silently. */
+  /** Makes the next fsync fail, in an append or in a background job. Data that it should have made durable may be lost silently. */
   failNextSync(): void {
     this.files.failNextSync();
   }
 
-  /** Simulates a power failure inside the `count`th changing file operation from now, which throws `SimCrash`. */
+  /** Schedules a simulated power failure inside the `count`th modifying file operation from now, which then throws `SimCrash`. */
   crashAfterPrimitives(count: number): void {
     this.files.crashAfterPrimitives(count);
   }
@@ -273,7 +273,7 @@ export class SimDisk implements MeasuredDisk {
     this.files.crash();
   }
 
-  /** Opens a new disk with the remaining files: after `crash`, what survived; otherwise all written data. */
+  /** Opens a new simulated disk on the same files. After `crash` it has only the data that survived, otherwise all written data. */
   reopened(): SimDisk {
     if (this.files.generation === this.#generation) {
       if (this.#prng.chance(0.5)) this.#writeInFlight();
@@ -321,7 +321,10 @@ export class SimDisk implements MeasuredDisk {
     }
   }
 
-  /** A kernel may copy a buffer at any time, so some sectors contain the bytes at submission and others the current ones. */
+  /**
+   * Mixes the versions of a buffer that changed during a write. A kernel may copy it at any time, so some sectors contain the
+   * bytes at submission and others the current bytes.
+   */
   #torn(submitted: Uint8Array, now: Uint8Array): Uint8Array {
     const mixed = submitted.slice();
     for (let at = 0; at < mixed.length; at += this.files.sectorBytes) {

@@ -19,7 +19,7 @@ function areZeros(bytes: Uint8Array): boolean {
 /** A file on a simulated disk. */
 export class SimFile {
   readonly #sectorBytes: number;
-  /** The content that readers see; zeros after `#size`. */
+  /** The file content that readers see, including unsynced writes; zeros after `#size`. */
   #content = new Uint8Array(0);
   /** Position from which the file contains only zeros, which need not be copied. */
   #zerosFrom = 0;
@@ -30,7 +30,7 @@ export class SimFile {
   /** Durable contents of sectors after a failed sync. Readers see the new bytes, but no later sync makes them durable. */
   readonly #lost = new Map<number, Uint8Array>();
 
-  /** Sectors that are unreadable until they are written again. */
+  /** Sectors of the simulated file that are unreadable until they are written again. */
   readonly #unreadable = new Set<number>();
 
   constructor(sectorBytes: number) {
@@ -41,7 +41,7 @@ export class SimFile {
     return this.#size;
   }
 
-  /** Copies the content that readers see. All of it is durable in the copy. */
+  /** Copies the simulated file with the content that readers see. All of that content is durable in the copy. */
   copy(): SimFile {
     const copy = new SimFile(this.#sectorBytes);
     copy.write(0, this.#content.subarray(0, this.#size));
@@ -56,12 +56,12 @@ export class SimFile {
     return end - position;
   }
 
-  /** Makes the sector of a byte unreadable. */
+  /** Simulates a bad sector: makes the sector that contains `position` unreadable. */
   breakSector(position: number): void {
     this.#unreadable.add(Math.floor(position / this.#sectorBytes));
   }
 
-  /** Whether all sectors of a range are readable. */
+  /** Whether all sectors in a byte range of the simulated file are readable. */
   isReadable(position: number, length: number): boolean {
     const last = Math.floor((position + length - 1) / this.#sectorBytes);
     for (const sector of this.#unreadable)
@@ -123,13 +123,13 @@ export class SimFile {
     this.#durableSize = this.#size;
   }
 
-  /** Flips a bit, both for readers and in the durable content. */
+  /** Simulates corruption: flips a bit of the file, both for readers and in the durable content. */
   flipBit(position: number): void {
     this.#content[position] = (this.#content[position] ?? 0) ^ 1;
     this.#zerosFrom = Math.max(this.#zerosFrom, position + 1);
   }
 
-  /** Whether the current value of this byte is durable. */
+  /** Whether the current value of the file's byte at `position` is durable. */
   isSynced(position: number): boolean {
     const sector = Math.floor(position / this.#sectorBytes);
     const isClean = !this.#earlier.has(sector) && !this.#lost.has(sector);

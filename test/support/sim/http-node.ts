@@ -12,7 +12,7 @@ import { program } from "../process/node.ts";
 import type { SimDisk } from "./disk.ts";
 import { SimNode, simDisk, TestClock } from "./node.ts";
 
-/** A node that serves HTTP. Tests can replace methods of its broker or stall its disk. */
+/** A node on a simulated disk that serves HTTP. Tests can replace methods of its broker or stall its disk. */
 export interface HttpNode extends AsyncDisposable {
   readonly url: string;
   readonly broker: SimNode["broker"];
@@ -33,12 +33,12 @@ export function follow(node: HttpNode, leaderUrl?: string): void {
   refuseWrites(node, refusal);
 }
 
-/** Makes a node answer all writes with a refusal. Without one, the node accepts writes again. */
+/** Makes a node answer all writes with the error `refusal`. If `refusal` is undefined, the node accepts writes again. */
 export function refuseWrites({ broker }: HttpNode, refusal: Refusal | undefined): void {
   Object.defineProperty(broker.replica.gate, "refusal", { value: refusal, configurable: true });
 }
 
-/** Starts a node with these environment variables. */
+/** Starts a node on a simulated disk that serves HTTP, with the given environment variables. */
 export async function startHttpNode(
   settings: Readonly<Record<string, string>> = {},
   logger: Logger = silentLogger,

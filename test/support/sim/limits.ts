@@ -3,7 +3,7 @@
 import { assert } from "../../../src/lib/assert.ts";
 import type { LiveNode, Node } from "../../../src/node/mod.ts";
 
-/** Limits of a simulated node. */
+/** The limits of a simulated node's broker. */
 export const BROKER_LIMITS = {
   topicsMax: 100,
   partitionsMax: 1000,

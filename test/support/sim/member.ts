@@ -23,11 +23,11 @@ const LIMITS: LogLimits = {
   slabBytes: 1 << 15,
   tailBytes: 1 << 17,
 };
-/** Interval between two ticks of a node. */
+/** Interval between two timer ticks of a simulated node. */
 export const TICK_MS = 10;
 const ELECTION_TICKS = 30;
 const HEARTBEAT_TICKS = 5;
-/** Wall clock time at the start. */
+/** Simulated wall clock time at the start of a simulation, in milliseconds since the epoch. */
 const EPOCH_MS = 1_700_000_000_000;
 const FORMING_MS = 20;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -36,7 +36,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 export const isSentOn = ({ code }: Refusal): boolean =>
   ["not_leader", "redirect_to_leader", "not_ready"].includes(code);
 
-/** The reply to a stored produce request. */
+/** A node's success reply to a produce request. */
 export interface Stored {
   readonly firstOffset: number;
   readonly raftIndex: number;
@@ -49,12 +49,12 @@ export class SimMember {
   readonly id: string;
   disk: SimDisk;
   isUp = false;
-  /** While true, the disk completes no operation. */
+  /** While true, the node's simulated disk completes no operation. */
   isDiskHeld = false;
   wallSkewMs = 0;
-  /** The node's own list of nodes; default: the founding nodes and itself. */
+  /** The cluster nodes in this node's own configuration; default: the initial members and this node. */
   list: readonly string[] | undefined;
-  /** All log lines. */
+  /** All diagnostic messages that the simulated node has logged. */
   readonly said: { readonly event: string; readonly fields: Readonly<Record<string, unknown>> }[] =
     [];
   /** Replies to each produce request in order, by request id (`waiter`). */
@@ -126,7 +126,7 @@ export class SimMember {
 
   // -- Starting, killing and restarting the node
 
-  /** Starts the process. Throws if the start fails. */
+  /** Starts the simulated node's process. Throws if the start fails. */
   start(): void {
     this.isUp = true;
     this.#bornMs = this.#cluster.nowMs - this.#prng.below(1000);
@@ -134,7 +134,7 @@ export class SimMember {
     this.#open();
   }
 
-  /** Ends the process, but not the machine. */
+  /** Kills the simulated node's process. Its machine keeps running, so unsynced data is not lost. */
   kill(): void {
     this.#end();
   }
@@ -155,13 +155,13 @@ export class SimMember {
     this.#formMs = NEVER;
   }
 
-  /** Kills the process and starts it again. */
+  /** Kills the simulated node's process and starts it again. */
   restart(): void {
     if (this.isUp) this.kill();
     this.start();
   }
 
-  /** Replaces the disk with one that is empty, or has these files. */
+  /** Replaces the node's simulated disk with a new disk that is empty or has the given files. */
   wipe(files?: SimDirectory): void {
     if (this.isUp) this.powerLoss();
     this.disk = this.#newDisk(files);
@@ -222,7 +222,7 @@ export class SimMember {
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onLive: () => {
-        // As with the real transport, the turn runs right after the network event.
+        // As with the real transport, a network event triggers a pass of the node's event loop right afterwards.
         transport.onWake = () => {
           this.#isTurnWanted = true;
         };
@@ -257,12 +257,12 @@ export class SimMember {
 
   // -- Methods with which the simulated cluster runs this node's events
 
-  /** Time of the next event of this node. */
+  /** Simulated time of this node's next event. */
   get nextMs(): number {
     return Math.min(this.#tickMs, this.#formMs);
   }
 
-  /** Runs one due event. Returns false if there is none. */
+  /** Runs one event of the simulated node that is due. Returns false if there is none. */
   act(): boolean {
     if (!this.isUp) return false;
     const { nowMs } = this.#cluster;
@@ -270,7 +270,7 @@ export class SimMember {
       this.#isTurnWanted = false;
       this.#node?.turn();
     } else if (!this.isDiskHeld && this.disk.step()) {
-      // A disk operation completed.
+      // `step` has completed a disk operation, which is this call's one event.
     } else if (this.#tickMs <= nowMs) {
       this.#tickMs = nowMs + TICK_MS;
       this.#node?.tick();
@@ -331,7 +331,7 @@ export class SimMember {
     return outcome.refused;
   }
 
-  /** Values in a partition, as far as this node has applied them. */
+  /** The record values of a partition as text, as far as this node has applied them. */
   texts(topicId: number, partition = 0): string[] {
     const { startOffset, nextOffset } = this.broker.partition(topicId, partition);
     const texts: string[] = [];
@@ -352,7 +352,7 @@ export class SimMember {
         }
       };
       const before = at;
-      // Read the bytes in the same turn: the buffer may be reused afterwards.
+      // Read the records' bytes in the same event loop pass: the read buffer may be reused afterwards.
       if (batch instanceof Promise) this.#cluster.wait(batch.then(take));
       else take(batch);
       if (at === before) throw new Error(`Nothing at ${at} of ${nextOffset}`);
@@ -360,7 +360,7 @@ export class SimMember {
     return texts;
   }
 
-  /** Bytes of all durable entries, without write frames. */
+  /** The bytes of the node's durable log entries from index `from` to `to`, without the headers (frames) of the disk writes. */
   entries(from = 1, to = this.replica.log.syncedIndex): Uint8Array {
     const { log } = this.replica;
     const parts: Uint8Array[] = [];

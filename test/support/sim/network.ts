@@ -16,9 +16,9 @@ import type {
 export interface SimNetworkOptions {
   /** Longest latency of a message in milliseconds; default 20. Stalled connections take longer. */
   readonly latencyMsMax?: number;
-  /** Number of connections in a million that break per millisecond; default 0. */
+  /** How many in a million simulated connections break per millisecond; default 0. */
   readonly breaksPerMillion?: number;
-  /** Number of connections in a million that stall for a while, per millisecond; default 0. */
+  /** How many in a million simulated connections stall for a while, per millisecond; default 0. */
   readonly clogsPerMillion?: number;
 }
 
@@ -28,7 +28,7 @@ const WINDOW_BYTES_MAX = 4_194_304;
 const CLOG_MS_MAX = 2000;
 /** Transmission time of one byte, at one gigabit per second. */
 const MS_PER_BYTE = 8e-6;
-/** Time without messages after which a side closes the connection. */
+/** Shortest time without messages after which a node closes a simulated connection. */
 const SILENCE_MS_MIN = 1000;
 const SILENCE_MS_MAX = 4000;
 const RETRY_MS_MIN = 50;
@@ -50,15 +50,15 @@ interface Stream {
   readonly windowBytes: number;
   readonly flights: { urgent: Flight[]; bulk: Flight[] };
   readonly bytes: { urgent: number; bulk: number };
-  /** Time at which each side notices the end of the connection. */
+  /** Simulated times at which the sender and the receiver notice that the connection has ended. */
   senderEndMs: number;
   receiverEndMs: number;
   isSenderOpen: boolean;
   isReceiverOpen: boolean;
   clogUntilMs: number;
-  /** Time at which the connection breaks because one direction is blocked. */
+  /** Simulated time at which the connection breaks because a network partition blocks one direction. */
   breakMs: number;
-  /** Whether messages from `from` to `to` are blocked. */
+  /** Whether a simulated network partition blocks this connection's messages. */
   isBlocked: boolean;
   /** Time of the next possible event of this connection. */
   nextMs: number;
@@ -69,14 +69,14 @@ type Act = () => void;
 /** The simulated network: the transports of all nodes, and the connections between them. */
 export class SimNetwork {
   nowMs = 0;
-  /** Number of failed connection attempts, by `from to`. */
+  /** Number of failed connection attempts, keyed by `"<from> <to>"` with the ids of the two nodes. */
   readonly failures = new Map<string, number>();
   readonly #prng: Prng;
   readonly #options: Required<SimNetworkOptions>;
   readonly #nodes = new Map<string, SimTransport>();
   readonly #blocked = new Set<string>();
   #streams: Stream[] = [];
-  /** Whether both sides of some connection are closed. */
+  /** Whether the network has a connection of which both sides are closed. */
   #hasClosed = false;
   #isCalm = false;
 
@@ -85,7 +85,7 @@ export class SimNetwork {
     this.#options = { latencyMsMax: 20, breaksPerMillion: 0, clogsPerMillion: 0, ...options };
   }
 
-  /** Returns the transport of a node; a new one if the last one was closed or crashed. */
+  /** Returns a node's simulated transport. Creates a new transport if the previous one was closed or has crashed. */
   node(id: string): Transport {
     const present = this.#nodes.get(id);
     if (present !== undefined && !present.isDead) return present;
@@ -141,7 +141,7 @@ export class SimNetwork {
     }
   }
 
-  /** From now on, connections neither break nor stall by chance. */
+  /** Stops the simulated network's random faults: from now on, connections neither break nor stall by chance. */
   calm(): void {
     this.#isCalm = true;
     for (const stream of this.#streams) {
@@ -150,7 +150,7 @@ export class SimNetwork {
     }
   }
 
-  /** Advances the clock. Connections may break or stall, but nothing is delivered. */
+  /** Advances the simulated network's clock. Connections may break or stall, but no message is delivered. */
   advance(elapsedMs: number): void {
     this.nowMs += elapsedMs;
     if (this.#isCalm) return;
@@ -171,7 +171,7 @@ export class SimNetwork {
     return this.#streams[this.#prng.below(length)];
   }
 
-  /** Time of the next possible event. */
+  /** Simulated time of the network's next possible event. */
   get nextMs(): number {
     let next = NEVER;
     for (const stream of this.#streams) if (stream.nextMs < next) next = stream.nextMs;
@@ -183,7 +183,7 @@ export class SimNetwork {
     return Math.max(next, this.nowMs);
   }
 
-  /** Runs one random event. Returns false if there is none. */
+  /** Runs one random network event that is due. Returns false if there is none. */
   step(): boolean {
     const acts = this.#acts();
     if (acts.length === 0) return false;
@@ -196,7 +196,7 @@ export class SimNetwork {
 
   // -- Methods that the simulated transports call
 
-  /** The open connection on which `from` sends to a node. */
+  /** The open connection on which the transport `from` sends to the node `to`. */
   outgoing(from: SimTransport, to: string): Stream | undefined {
     const stream = from.streams.get(to);
     return stream?.isSenderOpen === true ? stream : undefined;
@@ -256,7 +256,7 @@ export class SimNetwork {
     return acts;
   }
 
-  /** Adds all events of a connection that are possible now. */
+  /** Adds to `acts` all events of a simulated connection that are possible now. */
   #actsOf(stream: Stream, acts: Act[]): void {
     const { nowMs } = this;
     if (stream.breakMs <= nowMs) acts.push(() => this.#break(stream));
@@ -349,14 +349,14 @@ export class SimNetwork {
     this.#touch(stream);
   }
 
-  /** Loses all messages after a random point, including those that are sent before the sender notices the break. */
+  /** Drops a broken connection's messages after a random point, including those sent before the sender notices the break. */
   #loseSome(stream: Stream): void {
     const isBlocked = this.#isBlocked(stream.from.id, stream.to.id);
     for (const priority of ["urgent", "bulk"] as const) {
       const queue = stream.flights[priority];
       const survivors = this.#prng.below(queue.length + 1);
       queue.length = isBlocked ? 0 : survivors;
-      // This message is never delivered, so the ones after it are not delivered either.
+      // Queue a placeholder message that is never delivered, so that the messages after it are not delivered either.
       queue.push({ bytes: new Uint8Array(0), readyMs: NEVER });
     }
   }
@@ -382,7 +382,7 @@ export class SimNetwork {
     bytes.bulk = 0;
   }
 
-  /** Time at which the other side notices the end of a connection. */
+  /** Simulated time at which a node notices that its peer has ended a connection. */
   #noticeMs({ from, to, latencyMs }: Stream, isSilent: boolean): number {
     const isBlocked = this.#isBlocked(from.id, to.id) || this.#isBlocked(to.id, from.id);
     return this.nowMs + (isSilent || isBlocked ? this.#silenceMs() : latencyMs);
@@ -423,7 +423,7 @@ class SimTransport implements Transport {
   readonly deniedBy = new Set<string>();
   /** The latest connection on which this node sends to each peer, open or not. */
   readonly streams = new Map<string, Stream>();
-  /** Time of the next connection attempt; undefined until it is computed. */
+  /** Cached time of the transport's next attempt to connect to a peer; undefined until it is computed. */
   #dialMs: number | undefined;
   readonly #network: SimNetwork;
   readonly #met = new Map<string, PeerHello>();
@@ -513,7 +513,7 @@ class SimTransport implements Transport {
 
   // -- Methods that the simulated network calls on a transport
 
-  /** Time of the next connection attempt. */
+  /** Simulated time of the transport's next attempt to connect to a peer. */
   get dialMs(): number {
     if (this.#dialMs !== undefined) return this.#dialMs;
     let next = NEVER;
@@ -525,7 +525,7 @@ class SimTransport implements Transport {
     return next;
   }
 
-  /** Called when connections or peers have changed. */
+  /** Invalidates the cached time of the next connection attempt. Called when connections or peers have changed. */
   forgetDial(): void {
     this.#dialMs = undefined;
   }
@@ -538,7 +538,7 @@ class SimTransport implements Transport {
     this.peers.clear();
   }
 
-  /** Whether a node with this handshake message may connect. */
+  /** Whether this transport accepts a connection from a node that sends the handshake message `hello`. */
   lets(hello: PeerHello): boolean {
     const mine = this.hello?.clusterId ?? "";
     const isOther = mine !== "" && hello.clusterId !== "" && mine !== hello.clusterId;

@@ -30,7 +30,7 @@ export type ProduceOutcome =
     }
   | { readonly refused: Refusal };
 
-/** A change of a key. Without a value, the key is deleted. */
+/** A change of a key in the key-value store: a put, or a deletion if there is no value. */
 export interface KeyStep {
   readonly namespace: string;
   readonly key: string;
@@ -48,9 +48,9 @@ export interface SimNodeOptions {
   readonly brokerLimits?: Partial<typeof BROKER_LIMITS>;
   readonly keyMemoryBytesMax?: number;
   readonly tuning?: NodeTuning;
-  /** Receives the outcomes of writes; default: `outcomes`. */
+  /** Receives the outcomes of the simulated node's writes. By default, they are collected in `outcomes`. */
   readonly sink?: ProduceSink;
-  /** Schedules a turn of the event loop, for a node that real events drive. By default, `until` runs the turns. */
+  /** Schedules an event loop pass (turn), for a simulated node that real events drive. By default, `until` runs the passes. */
   readonly requestTurn?: () => void;
 }
 
@@ -62,11 +62,11 @@ const LIMITS: LogLimits = {
 };
 const STEPS_MAX = 100_000;
 
-/** Creates an empty disk. */
+/** Creates an empty simulated disk. */
 export const simDisk = (seed = 1, options: Partial<SimDiskOptions> = {}): SimDisk =>
   new SimDisk({ prng: new Prng(seed), writesOnce: true, ...options });
 
-/** The clocks of a machine, which tests can change. */
+/** The wall clock and the monotonic clock of a simulated machine, which tests can change. */
 export class TestClock {
   monotonic = 1000;
   wall = 1_700_000_000_000;
@@ -90,7 +90,7 @@ export class SimNode {
   /** Outcomes of writes, by request id (`waiter`). */
   readonly outcomes = new Map<number, ProduceOutcome>();
   isTurnRequested = false;
-  /** Called after each step of `until`: a turn, a disk operation or a tick. */
+  /** Called after each step of the simulated node in `until`: an event loop pass, a disk operation or a timer tick. */
   onStep: () => void = () => undefined;
   #nextWaiter = 1;
 
@@ -134,14 +134,14 @@ export class SimNode {
     ({ replica: this.replica, broker: this.broker } = liveOf(node));
   }
 
-  /** Creates a node that accepts writes. */
+  /** Creates a simulated node, and runs it until it accepts writes. */
   static ready(disk: SimDisk, options: SimNodeOptions = {}, clock = new TestClock()): SimNode {
     const node = new SimNode(disk, options, clock);
     node.until(() => node.replica.isReady);
     return node;
   }
 
-  /** Runs turns, disk operations and ticks until the condition is true. */
+  /** Runs the simulated node (event loop passes, disk operations and timer ticks) until `isDone` returns true. */
   until(isDone: () => boolean): void {
     for (let i = 0; i < STEPS_MAX; i++) {
       drainMicrotasks();
@@ -169,19 +169,19 @@ export class SimNode {
     this.until(() => this.replica.isIdle && this.disk.pending === 0 && !this.isTurnRequested);
   }
 
-  /** Runs the node until a promise settles. */
+  /** Runs the simulated node until a promise settles. */
   wait<T>(answer: T | Promise<T>): T {
     return waitFor(this, answer);
   }
 
-  /** The value of a result that must be a success. */
+  /** Runs the simulated node until a request that must succeed is answered, and returns the result's value. */
   good<T>(answer: Promise<Result<T, Refusal>>): T {
     const result = this.wait(answer);
     if (!result.ok) throw new Error(`Refused: ${result.error.code} ${result.error.message}`);
     return result.value;
   }
 
-  /** The code of an expected error. */
+  /** Runs the simulated node until a request that must fail is answered, and returns the error code. */
   refusal<T>(answer: Promise<Result<T, Refusal>>): string {
     const result = this.wait(answer);
     return result.ok ? "none" : result.error.code;
@@ -207,14 +207,14 @@ export class SimNode {
     return this.outcomes.get(waiter) as ProduceOutcome;
   }
 
-  /** Sends a produce request and returns its first offset. */
+  /** Sends a produce request, waits for the reply, and returns the offset of the first record. */
   produce(...args: Parameters<SimNode["send"]>): number {
     const outcome = this.outcome(this.send(...args));
     if ("refused" in outcome) throw new Error(`Refused: ${outcome.refused.code}`);
     return outcome.firstOffset;
   }
 
-  /** The error code of a produce request. */
+  /** Sends a produce request that must fail, and returns its error code. */
   refusedProduce(...args: Parameters<SimNode["send"]>): string {
     const outcome = this.outcome(this.send(...args));
     return "refused" in outcome ? outcome.refused.code : "none";
@@ -250,7 +250,7 @@ export class SimNode {
     return waiter;
   }
 
-  /** Reads all values in a range of offsets, page by page. */
+  /** Reads the values of a partition's records in a range of offsets, page by page. */
   values(topicId: number, partition = 0, from = 0, to = Number.POSITIVE_INFINITY): Uint8Array[] {
     const { startOffset, nextOffset } = this.broker.partition(topicId, partition);
     const values: Uint8Array[] = [];
@@ -271,7 +271,7 @@ export class SimNode {
         return at;
       };
       const before = at;
-      // Read the bytes in the same turn: the buffer may be reused afterwards.
+      // Read the records' bytes in the same event loop pass: the read buffer may be reused afterwards.
       if (batch instanceof Promise) this.wait(batch.then(take));
       else take(batch);
       if (at === before) throw new Error(`Nothing at ${at} of ${end}`);
@@ -284,12 +284,12 @@ export class SimNode {
     return this.values(topicId, partition).map((value) => new TextDecoder().decode(value));
   }
 
-  /** Simulates the end of the process only, and starts the next node on the same disk. */
+  /** Simulates a crash of only the process, and starts a new node on the same disk. */
   restarted(options: SimNodeOptions = {}): SimNode {
     return SimNode.ready(this.disk.reopened(), options, this.clock);
   }
 
-  /** Simulates a power failure, and starts the next node with the surviving data. */
+  /** Simulates a power failure, and starts a new node on the data that survived. */
   crashed(options: SimNodeOptions = {}): SimNode {
     this.disk.crash();
     return this.restarted(options);

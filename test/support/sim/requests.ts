@@ -4,17 +4,17 @@ import type { ProduceRequest } from "../../../src/model/produce.ts";
 
 /** A simulated node or cluster. */
 interface Simulation {
-  /** Runs the simulation until the condition is true. */
+  /** Runs the simulation until `isDone` returns true. */
   until(isDone: () => boolean): void;
 }
 
-/** Fields of a produce request that differ from the defaults, with the keys as text. */
+/** Fields of a test's produce request that differ from the defaults. The record key and the idempotency key are given as text. */
 export type ProduceFields = Partial<Omit<ProduceRequest, "idempotencyKey" | "key">> & {
   readonly idempotencyKey?: string;
   readonly key?: string;
 };
 
-/** A produce request; by default for one record in partition 0. */
+/** Builds a produce request for the broker; by default for one record in partition 0. */
 export function produceRequest(
   topicId: number,
   body: Uint8Array | string,

@@ -1,4 +1,4 @@
-// Decoders with the same decompression functions as in the server.
+// Record decoders for tests, with the same decompression functions as in the server.
 
 import { inflateRawSync, zstdDecompressSync } from "node:zlib";
 import { Decoders } from "../../../src/streams/decode/make.ts";

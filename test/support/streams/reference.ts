@@ -47,7 +47,7 @@ export const records: fc.Arbitrary<TimedRecord[]> = fc
     { maxLength: 30 },
   )
   .map((list) => {
-    // Append times never decrease.
+    // The append times of the generated records must never decrease, as in a real log.
     let appendMs = 0;
     return list.map(({ record, appendMs: step }) => {
       appendMs += step;
@@ -123,7 +123,7 @@ const isNumeric = (v: unknown): boolean =>
 const toNumber = (v: unknown): number | bigint => (typeof v === "bigint" ? v : Number(v));
 const isReallyNumber = (v: unknown): boolean => typeof v === "number" || typeof v === "bigint";
 
-/** Returns -1, 0, 1, or undefined if the values cannot be compared. */
+/** Compares two field values. Returns -1, 0 or 1, or undefined if the values cannot be compared. */
 function order(a: unknown, b: unknown): number | undefined {
   if (typeof a === "string" && typeof b === "string") return a < b ? -1 : a > b ? 1 : 0;
   if (!isReallyNumber(a) && !isReallyNumber(b)) return undefined;
@@ -144,7 +144,7 @@ const isEqual = (a: unknown, b: unknown): boolean =>
   order(a, b) === 0 ||
   (order(a, b) === undefined && !isReallyNumber(a) && !isReallyNumber(b) && json(a) === json(b));
 
-/** Whether a record fulfils a condition. */
+/** Reference implementation of a query's filter: whether a record fulfils a condition. */
 export function twinHolds(record: Fields, condition: Condition): boolean {
   if ("any" in condition) return condition.any.some((one) => twinHolds(record, one));
   const { op, value: wanted } = condition;
@@ -174,7 +174,7 @@ export function twinHolds(record: Fields, condition: Condition): boolean {
   }
 }
 
-/** Converts a value of `ts` to milliseconds. */
+/** Converts the value of a record's timestamp field `ts` to milliseconds. */
 const timeIn = (v: Value | undefined): number | undefined =>
   v === "1970-01-01T00:00:00.030Z" ? 30 : isNumeric(v) ? Number(v) : undefined;
 
@@ -186,7 +186,7 @@ type WindowSpec = {
   readonly gap_ms: number;
 };
 
-/** All windows that contain a time, found by trying each window. */
+/** All of a query's time windows that contain `time`, found by trying each window. */
 function windowsOf(spec: WindowSpec, time: number): [number, number][] {
   const hop = spec.type === "tumbling" ? spec.size_ms : spec.hop_ms;
   const found: [number, number][] = [];
@@ -224,13 +224,13 @@ function extreme(values: readonly unknown[], direction: number): unknown {
 interface TwinGroup {
   readonly id: string;
   readonly values: readonly Value[];
-  /** Start and end of the window. For a session window, the times of its records determine them. */
+  /** Start and end of a query's time window. For a session window, the times of its records determine them. */
   readonly start: number;
   readonly end: number;
   readonly members: { readonly time: number; readonly record: Fields }[];
 }
 
-/** Aggregates records that passed the filter. */
+/** Reference implementation of a query's aggregates, over the records that passed its filter. */
 export function twinAggregates(
   list: readonly TimedRecord[],
   groupBy: readonly string[],
@@ -303,7 +303,7 @@ export function twinAggregates(
   return { rows, late };
 }
 
-/** Joins records by trying every pair. */
+/** Reference implementation of a join: tries every pair of records. */
 export function twinJoin(
   spec: {
     readonly keys: readonly string[];

@@ -1,4 +1,4 @@
-// Runs queries and joins over records in memory, like the routes do over the log.
+// Runs queries and joins over records in memory, like the HTTP routes do over the log.
 
 import {
   compileJoin,
@@ -11,14 +11,14 @@ import {
   type Value,
 } from "../../../src/streams/mod.ts";
 
-/** Limits that no small test reaches. */
+/** Query limits so high that no small test reaches them. */
 export const WIDE: StreamLimits = {
   groupsMax: 100_000,
   stateBytesMax: 1 << 28,
   pairsMax: 10_000_000,
 };
 
-/** A record with its append time. Its position in the list is its offset. */
+/** A test record with its append time. Its position in the list of records is its offset. */
 export interface TimedRecord {
   readonly record: Fields;
   readonly appendMs: number;
@@ -27,7 +27,7 @@ export interface TimedRecord {
 export const timed = (records: readonly Fields[], appendMs = 0): TimedRecord[] =>
   records.map((record) => ({ record, appendMs }));
 
-/** A record of partition 0 without a key. */
+/** Builds a query's input record in partition 0, without a key. */
 export const recordOf = (value: Fields, timeMs = 0, offset = 0): StreamRecord => ({
   value,
   key: null,
@@ -37,7 +37,7 @@ export const recordOf = (value: Fields, timeMs = 0, offset = 0): StreamRecord =>
   timeMs,
 });
 
-/** Runs a query. Throws if the query is refused. */
+/** Runs a query over records in memory. Throws if the query is refused. */
 export function runQuery(
   spec: Parameters<typeof compileQuery>[0],
   records: readonly TimedRecord[],
@@ -83,7 +83,7 @@ export function joinSpec(
   };
 }
 
-/** Runs a join over records in the order of their append times, left ones first. Throws if the join is refused. */
+/** Runs a join over records in the order of their append times, the left side first on a tie. Throws if the join is refused. */
 export function runJoin(
   spec: Parameters<typeof compileJoin>[0],
   left: readonly TimedRecord[],

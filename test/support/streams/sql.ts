@@ -1,4 +1,4 @@
-// Random tables and requests for queries and joins, each with the same in SQL, to compare the results with those of DuckDB. A
+// Random tables and requests for queries and joins, each with its SQL equivalent, to compare the results with those of DuckDB. A
 // field is missing where SQL has null.
 
 import type { DuckDBConnection } from "@duckdb/node-api";
@@ -8,7 +8,7 @@ import type { Fields, Value } from "../../../src/streams/compare.ts";
 import type { Condition } from "../../../src/streams/predicate.ts";
 import type { TimedRecord } from "./run.ts";
 
-/** One row: a whole number, a text, a decimal with two digits, and a time. */
+/** One row of a random test table: an integer, a text, a decimal with two digits, and a timestamp. */
 export interface Row {
   readonly a?: number;
   readonly s?: string;
@@ -43,7 +43,7 @@ export const recordsOf = (list: readonly Row[]): TimedRecord[] =>
 const quoted = (value: string | undefined): string =>
   value === undefined ? "null" : `'${value.replaceAll("'", "''")}'`;
 
-/** Replaces a table by these rows. */
+/** Replaces the content of a DuckDB table with the given rows. */
 export async function fillTable(
   connection: DuckDBConnection,
   name: string,
@@ -105,7 +105,7 @@ const leaf: fc.Arbitrary<Both<Condition>> = fc.oneof(
 const joined = (list: readonly Both<Condition>[], word: "and" | "or", none: string): string =>
   list.length === 0 ? none : `(${list.map(({ sql }) => sql).join(` ${word} `)})`;
 
-/** Conditions of any form, up to three levels deep. */
+/** Generates random filter conditions of any form, nested up to three levels deep, with their SQL equivalents. */
 const condition = fc.letrec<{ readonly any: Both<Condition> }>((tie) => ({
   any: fc.oneof(
     { maxDepth: 2, depthIdentifier: "condition" },
@@ -136,7 +136,7 @@ export const filter: fc.Arbitrary<Both<Condition[]>> = fc
   .array(condition, { maxLength: 2 })
   .map((list) => ({ ours: list.map(({ ours }) => ours), sql: joined(list, "and", "true") }));
 
-/** A random sort order over these fields, with nulls last. */
+/** Generates a random sort order of a query over the given fields, with nulls last. */
 export const orderBy = (fields: readonly string[]) =>
   fc
     .uniqueArray(fc.record({ field: fc.constantFrom(...fields), desc: fc.boolean() }), {
@@ -151,7 +151,7 @@ export const orderBy = (fields: readonly string[]) =>
         .join(", "),
     }));
 
-/** The rows of a statement, with all values as text. */
+/** Runs an SQL statement in DuckDB and returns its rows, with all values as text. */
 export async function rowsOf(
   connection: DuckDBConnection,
   sql: string,
@@ -160,6 +160,6 @@ export async function rowsOf(
   return result.getRows().map((row) => row.map((value) => (value === null ? null : String(value))));
 }
 
-/** Formats a value of a reply as `rowsOf` does. Numbers have no trailing zeros. */
+/** Formats a value of Ayder's query reply like the DuckDB values of `rowsOf`. Numbers have no trailing zeros. */
 export const shown = (value: Value | undefined): string | null =>
   value === null || value === undefined ? null : String(value);

@@ -7,7 +7,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };
 
-/** Writes until the log has been merged into a state snapshot (base file), then crashes and restarts the node. */
+/** Writes until the node has saved its state as a snapshot (base file), then crashes and restarts the node. */
 function viaBase(node: SimNode, topic: number): SimNode {
   for (let i = 0; i < 30; i++) node.produce(topic, new Uint8Array(8000));
   node.rest();
@@ -431,7 +431,7 @@ describe("the limit", () => {
     for (let i = 0; i < 3; i++) node.produce(topic, `${i}`);
     const commit = (group: string, offset: number, name = "t") =>
       commitOne(node.broker, { topic: name, group, partition: 0, offset });
-    // One topic can use half of all allowed groups, so that other topics can have the other half.
+    // One topic can use half of the node's limit on consumer groups, so that the other half remains for other topics.
     for (let i = 0; i < 500; i++) node.good(commit(`g${i}`, 0));
 
     expect(node.refusal(commit("one-more", 0))).toBe("limit_exceeded");
@@ -455,7 +455,7 @@ describe("the limit", () => {
     const answers = await Promise.all(asked);
 
     const refused = answers.filter((answer) => !answer.ok);
-    // The broker runs one request and queues a thousand more. It refuses the rest.
+    // The broker runs one administrative request and queues a thousand more. It refuses the rest.
     expect(refused.length).toBe(199);
     expect(answers.slice(0, 1001).every((answer) => answer.ok)).toBe(true);
     expect(node.replica.state.topicCount).toBe(3);

@@ -31,12 +31,12 @@ test("a consumer group that neither commits nor reads expires, and a used one ke
 
   for (let day = 0; day < 4; day++) {
     node.clock.pass(24 * HOUR_MS);
-    // Committing the same offset again also counts as use.
+    // Committing the same offset again also counts as use of the consumer group, and delays its expiry.
     commit("commits", 0);
     commit("one-partition", 1);
     node.broker.committedOffset(topic, 0, "reads");
     node.rest();
-    // A restart does not reset the idle time of groups.
+    // A restart does not reset the time for which a consumer group has been unused.
     if (day === 0) node = node.restarted(OPTIONS);
   }
 

@@ -1,4 +1,5 @@
-// The floor of a namespace: a `cas` that stands for the tombstones of all keys that were deleted long ago. Keys that
+// Tests the floor of a key-value namespace: a minimum version (`cas`) that stands for the tombstones of all keys that were
+// deleted long ago. Keys that
 // are written again get a higher `cas`. Logs in which an older leader did not follow this rule must still be
 // readable.
 
@@ -6,13 +7,13 @@ import { expect, test } from "bun:test";
 import { KeyValues } from "../../../src/broker/key-values.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
-/** With these settings, every deletion raises the namespace's floor: the `cas` above which new keys start. */
+/** With these settings, every deletion of a key raises its namespace's floor: the version (`cas`) above which new keys start. */
 const OPTIONS: SimNodeOptions = { tuning: { broker: { tombstonesMin: 0, tombstonesShare: 1e9 } } };
 
 const put = (key: string, ttlMs = 0) => ({ namespace: "n", key, value: "v", ttlMs });
 const end = (key: string) => ({ namespace: "n", key, value: undefined, ttlMs: 0 });
 
-/** Rewrites a key just after it expired, when the minimum `cas` of its namespace already exceeds the key's old one. */
+/** Rewrites a key just after it expired, when the minimum version (`cas`) of its namespace already exceeds the key's old version. */
 function renewExpired(node: SimNode): void {
   node.outcome(node.sendKeys([put("old", 1000)]));
   for (let i = 0; i < 5; i++) node.outcome(node.sendKeys([put("busy")]));

@@ -1,4 +1,4 @@
-// Limits for the number and the size of keys. A transaction is checked by its result, not by its intermediate steps.
+// Tests the key-value store's limits for the number and size of keys. A transaction is checked by its result, not by its intermediate steps.
 
 import { expect, test } from "bun:test";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -14,7 +14,7 @@ test("at the maximum number of keys, a transaction can replace one key with anot
   expect(isDone(node, ["c", "1"])).toBe(false);
   expect(isDone(node, ["a"], ["c", "1"])).toBe(true);
   expect(isDone(node, ["d", "1"], ["c"])).toBe(true);
-  // Deleting a missing key makes no space, and deleting one key makes space for only one.
+  // Deleting a missing key frees no space, and deleting one key frees space for only one new key.
   expect(isDone(node, ["a"], ["e", "1"])).toBe(false);
   expect(isDone(node, ["b"], ["e", "1"], ["f", "1"])).toBe(false);
   expect(node.replica.kv.liveCount).toBe(2);

@@ -1,14 +1,14 @@
-// A listing of keys reads a limited number of keys per event loop turn, even if it skips most of them.
+// A listing of keys reads a limited number of keys per event loop pass (turn), even if it skips most of them.
 
 import { expect, test } from "bun:test";
 import { decodeText } from "../../../src/lib/bytes.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
-/** Most keys that a listing may read in one event loop turn: `listedPerStepMax`, plus the key at which it resumes. */
+/** Most keys that a key-value listing may read in one event loop pass: `listedPerStepMax`, plus the key at which it resumes. */
 const TURN_KEYS_MAX = 51;
 const OPTIONS: SimNodeOptions = { tuning: { broker: { listedPerStepMax: 50 } } };
 
-/** Lists keys as the HTTP server does. @returns the keys, and the highest number of keys that a turn has read. */
+/** Lists keys as the HTTP server does. @returns the keys, and the highest number of keys read in one event loop pass. */
 function list(
   node: SimNode,
   limit: number,

@@ -5,7 +5,7 @@ import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts
 
 const OPTIONS: SimNodeOptions = { settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 160 } };
 
-/** Writes many idempotency keys, and lets the clock tick from time to time. */
+/** Produces many records with idempotency keys, and lets the node's timer tick from time to time. */
 function writeMuch(node: SimNode, topic: number, from: number, count: number): void {
   for (let i = from; i < from + count; i++) {
     node.produce(topic, "x", { idempotencyKey: `much-${i}` });

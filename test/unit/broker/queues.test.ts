@@ -10,7 +10,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 const QUEUE = { topic: "jobs", group: "g" };
 const SETTINGS = { leaseMs: 1000, attemptsMax: 3, backoffMs: [100, 500] };
 
-/** A node with a work queue on a topic. */
+/** A test fixture: a simulated node with a work queue on a topic. */
 class Jobs {
   node: SimNode;
   readonly topicId: number;
@@ -31,7 +31,7 @@ class Jobs {
     this.node.produce(this.topicId, text, { partition, ...(key !== undefined && { key }) });
   }
 
-  /** Leases messages. @returns their offsets. */
+  /** Leases messages from the work queue. @returns their offsets. */
   offsets(limit = 10): number[] {
     return this.lease(limit).map(({ offset }) => offset);
   }
@@ -71,7 +71,7 @@ describe("a work queue", () => {
     jobs.node.clock.pass(100);
     const [again] = jobs.lease();
     expect([again?.offset, again?.attempt]).toEqual([1, 2]);
-    // The lease of `c` ends after a second, and the next attempt begins 100 ms later.
+    // The lease of message `c` expires after a second, and the message is redelivered 100 ms later.
     jobs.node.clock.pass(1101);
     expect(jobs.offsets()).toEqual([2]);
   });
@@ -86,7 +86,7 @@ describe("a work queue", () => {
 
     jobs.node.good(broker.queues.delete("jobs", "g"));
 
-    // The deleted queue must forget the message, or it could still copy it to the dead-letter topic.
+    // The deleted work queue must forget the message, or it could still copy the message to the dead-letter topic.
     expect(queue?.messages.find(0, 0)).toBeUndefined();
   });
 

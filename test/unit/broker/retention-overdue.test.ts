@@ -18,7 +18,7 @@ test("records that retention has not deleted in time are reported as overdue unt
   pass();
   expect(retentionPass.overdueMs).toBeLessThan(1000);
 
-  // Retention does not run for a minute.
+  // Advance the clock by a minute in which retention does not run.
   node.clock.pass(60_000);
   pass();
   expect(retentionPass.overdueMs).toBeWithin(50_000, 70_000);

@@ -1,4 +1,4 @@
-// Rocket topics on one node: writes do not wait for the disk, memory is limited, and no offset is assigned twice,
+// Tests in-memory ("rocket") topics on one node: writes do not wait for the disk, memory is limited, and no offset is assigned twice,
 // even after a crash.
 
 import { describe, expect, test } from "bun:test";
@@ -12,7 +12,7 @@ const LIMITS: RocketLimits = { bytesMax: 4 << 20, partitionBytesMax: 2 << 20 };
 
 const rocketNode = (rocket = LIMITS): SimNode => SimNode.ready(simDisk(), { rocket });
 
-/** Creates a rocket topic. @returns its id. */
+/** Creates an in-memory ("rocket") topic. @returns its id. */
 const rocketTopic = (node: SimNode, name: string, partitions = 1, rules = {}): number =>
   node.good(
     node.broker.createTopic({ name, partitions, mode: "rocket", ttlMs: 0, maxBytes: 0, ...rules }),

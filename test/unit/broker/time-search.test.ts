@@ -25,7 +25,7 @@ test.each([1, 2, 3, 4])("finds the first record at or after any time, seed %i", 
   const topic = node.topic("t", 3);
   const times: number[][] = [[], [], []];
   for (let i = 0; i < 300; i++) {
-    // The third partition gets few records, so some segments contain none of it.
+    // The third partition gets few records, so some segments contain none of its records.
     const partition = prng.chance(0.05) ? 2 : prng.below(2);
     node.clock.pass(prng.below(40));
     const offset = node.produce(topic, new Uint8Array(prng.below(3000)), { partition });

@@ -10,7 +10,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 
 const SCRIPT = join(import.meta.dir, "../../../packaging/install.sh");
 
-/** A release whose executables print their names. */
+/** Creates a fake release of Ayder whose executables only print their names. */
 async function release(): Promise<string> {
   const directory = testDirectory();
   const names = TARGET_NAMES.map((target) => `ayder-${target}`);

@@ -11,7 +11,7 @@ import { hasTools } from "../../support/available.ts";
 
 const NAMES = COMMAND_LIST.map(([name]) => name);
 
-/** Runs a script in a shell. Its `$1` is the path of the completion script. */
+/** Runs a script in a shell. The script's `$1` is the path of Ayder's shell completion script. */
 function run(shell: (typeof SHELLS)[number], script: string, ...words: string[]): string[] {
   const directory = mkdtempSync(join(tmpdir(), "ayder-completion-"));
   try {
@@ -22,7 +22,7 @@ function run(shell: (typeof SHELLS)[number], script: string, ...words: string[])
       [shell, "-c", script, shell, path, ...words],
       {
         cwd: directory,
-        // Ignore the settings of the user.
+        // Use a temporary HOME, so that the shell ignores the user's settings.
         env: { PATH: process.env["PATH"] ?? "", HOME: directory },
       },
     );

@@ -1,4 +1,4 @@
-// The list of tokens, in its two documented formats and in a mix of both.
+// Tests parsing of the configured list of bearer tokens, in its two documented formats and in a mix of both.
 
 import { expect, test } from "bun:test";
 import { parseTokens } from "../../../src/config/tokens.ts";

@@ -1,4 +1,4 @@
-// Timeouts of requests. They share one timer, so they can be one of its ticks late.
+// Tests the timeouts of HTTP requests. All timeouts share one timer, so a timeout can fire one tick late.
 
 import { expect, test } from "bun:test";
 import { Alarms } from "../../../src/http/alarms.ts";

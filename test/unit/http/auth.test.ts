@@ -1,4 +1,4 @@
-// Checks of tokens, and their rate limits.
+// Tests the validation of bearer tokens, and their rate limits.
 
 import { expect, test } from "bun:test";
 import { Authority, RateLimiter } from "../../../src/http/auth.ts";

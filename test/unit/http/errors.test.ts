@@ -1,4 +1,4 @@
-// The table of errors, the list of error codes and the documentation agree with each other.
+// Tests that the table of HTTP errors, the list of error codes and the documentation agree with each other.
 
 import { expect, test } from "bun:test";
 import { ERRORS, ErrorReplies } from "../../../src/http/errors.ts";

@@ -14,7 +14,7 @@ const FORWARDING = {
   RF_HA_WRITES: "forward",
 };
 
-/** A leader and a node that forwards to it, with clients. */
+/** Starts a leader and a node that forwards writes to it, each with a client. */
 async function pair() {
   const leader = await startHttpNode();
   const node = await startHttpNode(FORWARDING);
@@ -31,7 +31,7 @@ async function pair() {
   };
 }
 
-/** A leader that handles each connection with this function. */
+/** Starts a fake leader that handles each connection with `handle`. */
 async function brokenLeader(handle: (socket: Socket) => void) {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
@@ -68,7 +68,7 @@ test("writes of all kinds are stored by the leader, and its replies are returned
   ).toBe(200);
   expect((await client.call("PUT", "/kv/n/key", { body: "one" })).json).toMatchObject({ cas: 1 });
   expect((await client.call("DELETE", "/kv/n/key")).json).toMatchObject({ deleted: true });
-  // Errors of the leader come back as they are.
+  // The forwarding node passes the leader's errors on to the client unchanged.
   expect((await client.post("/broker/topics", {})).json).toMatchObject({ error: "missing_topic" });
 
   const { json } = await atLeader.get("/broker/consume/t/g/1?offset=0");
@@ -169,7 +169,7 @@ test("writes are stored while hundreds of workers wait for messages", async () =
   await client.post("/broker/topics", { name: "jobs", partitions: 1 });
   await client.call("PUT", "/broker/groups/jobs/g", { body: { mode: "queue" } });
   const body = JSON.stringify({ topic: "jobs", group: "g", wait_ms: 20_000 });
-  // `fetch` runs at most 256 requests at a time.
+  // Use `request` for the 400 workers, because `fetch` runs at most 256 requests at a time.
   const headers = { authorization: "Bearer dev", "content-length": body.length };
   const workers = Array.from({ length: 400 }, () =>
     request(`${nodes.node.url}/broker/lease`, { method: "POST", headers })

@@ -72,7 +72,7 @@ const ASKED: Readonly<Record<string, "open" | "pages" | "read" | "write" | "full
 const concrete = (path: string): string =>
   path.replace("{partition}", "0").replace(/\{\w+\}/g, "mine");
 
-/** Sends this exact request line. @returns the status of the reply. */
+/** Sends a raw HTTP request with exactly this request line. @returns the status of the reply. */
 async function statusOf(url: string, head: string, token?: string): Promise<number> {
   const auth = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
   const text = `${head} HTTP/1.1\r\nHost: node\r\n${auth}Content-Length: 0\r\nConnection: close\r\n\r\n`;
@@ -168,7 +168,7 @@ describe("every route", () => {
       const [method = "", path = ""] = route.split(" ");
       for (const trick of tricks(concrete(path))) {
         const status = await statusOf(server.url, `${method} ${trick}`);
-        // In this request, the path is `/health`, and the rest is a query.
+        // Exception: a URL that starts with `/health?` really is the open route `/health`, and the rest is its query string.
         const isHealth = method === "GET" && trick.startsWith("/health?");
         expect({ method, trick, isRefused: status >= 400 }).toEqual({
           method,

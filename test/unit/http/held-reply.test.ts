@@ -1,4 +1,4 @@
-// Large replies: their memory is counted and limited, and freed when the client has read them or stops reading.
+// Tests large HTTP replies: their memory is counted and limited, and freed when the client has read them or stops reading.
 
 import { drainMicrotasks } from "bun:jsc";
 import { expect, spyOn, test } from "bun:test";

@@ -49,7 +49,7 @@ function check(text: string, offset: number): void {
   expect(wrong).toBe(-1);
 }
 
-/** Reads a reply, with a pause after each piece if `pauseMs` is not 0. */
+/** Reads an HTTP reply's body, with a pause after each chunk if `pauseMs` is not 0. */
 async function readSlowly(pieces: AsyncIterable<Uint8Array>, pauseMs: number): Promise<string> {
   const taken: Uint8Array[] = [];
   for await (const piece of pieces) {

@@ -1,10 +1,10 @@
-// Readers share the thread with other work. Their reads are divided into pieces, so that nobody waits for long.
+// Tests that reads of records share the event loop with other work: they are divided into pieces, so no request waits for long.
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/config/mod.ts";
 import { ReadTurns } from "../../../src/http/read-turns.ts";
 
-/** Uses the processor for a millisecond. */
+/** Keeps the CPU busy for a millisecond. */
 function work(): number {
   const endMs = performance.now() + 1;
   while (performance.now() < endMs);

@@ -19,7 +19,7 @@ const LOCAL = [
   "POST /broker/query",
   "POST /broker/sql",
 ];
-/** Routes that only read. They are redirected only for rocket topics. */
+/** POST routes that only read. A follower redirects them only for in-memory ("rocket") topics. */
 const READS = ["POST /broker/join", "POST /broker/query", "POST /broker/sql"];
 
 interface Operation {
@@ -44,7 +44,7 @@ async function writesOf(server: HttpNode) {
   );
 }
 
-/** A follower, and a client that is connected to it. */
+/** Starts a node that acts as a follower, and a client that is connected to it. */
 async function follower(settings: Readonly<Record<string, string>> = {}) {
   const server = await startHttpNode(settings);
   const client = await ContractClient.connect(server.url);
@@ -120,7 +120,7 @@ describe("every write route", () => {
       await using node = await follower();
       for (const { method, path, route } of await writesOf(node.server)) {
         if (LOCAL.includes(route)) continue;
-        // The body is invalid JSON, because a follower must not read it.
+        // Send invalid JSON as the body: a follower must redirect the request without reading the body.
         const reply = await node.client.call(method, path + query, { body: "{" });
 
         expectRedirect(reply, LEADER + path + query);
@@ -160,7 +160,7 @@ describe("every write route", () => {
       const readerMay = READS.includes(route) ? 400 : 403;
       expect([route, await status(null), await status("reader")]).toEqual([route, 401, readerMay]);
       if (READS.includes(route) || route === "POST /auth/token") continue;
-      // The follower checks the permission for the path, and the leader checks that for the body.
+      // The follower checks the token's permission for names in the URL path. The leader checks it for names in the body.
       const isJudgedHere = /elsewhere|^\/ha|^\/admin/.test(path);
       expect([route, await status("local")]).toEqual([route, isJudgedHere ? 403 : 307]);
     }
@@ -222,7 +222,7 @@ describe("a follower", () => {
     if (Bun.which("curl") === null) return;
 
     expect(await post("--location-trusted")).toMatchObject({ ok: true, offset: 0 });
-    // For curl, another port is another host, so it does not send the token there.
+    // curl treats another port as another host, so it drops the token when it follows the redirect to the leader.
     expect(await post("-L")).toMatchObject({ error: "unauthorized" });
   });
 
@@ -271,7 +271,7 @@ describe("a follower", () => {
 });
 
 describe("a change of the leader while a body arrives", () => {
-  /** Sends a body in two halves, and calls `between` after the first one has arrived. */
+  /** Sends a request body in two halves, and calls `between` after the first half has arrived. */
   async function sendHalves(
     server: HttpNode,
     path: string,

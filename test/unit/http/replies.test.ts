@@ -1,4 +1,4 @@
-// Replies that are built in a buffer which the next reply uses again.
+// Tests HTTP replies that are built in a buffer that the next reply reuses.
 
 import { expect, test } from "bun:test";
 import { bytesReply } from "../../../src/http/replies.ts";

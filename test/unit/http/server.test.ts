@@ -26,7 +26,7 @@ test("a write that is not confirmed in time returns a timeout with an unknown ou
   const refusal = await client.refused(client.post(path, "x"), "timeout");
 
   expect(refusal.outcome).toBe("unknown");
-  // The broker has not answered yet, so the request still occupies its slot.
+  // The broker has not answered yet, so the request still occupies its slot in the table of pending writes.
   expect(server.http.probe.waitingWrites).toBe(1);
   expect(server.http.probe.inflightBytes).toBe(1);
 });
@@ -50,7 +50,7 @@ test("the memory for request bodies is limited, and a request beyond the limit i
   const head = (bytes: number) =>
     `POST /broker/topics/${topic}/produce?partition=0 HTTP/1.1\r\n${AUTH}Content-Length: ${bytes}\r\n\r\n`;
 
-  // More than half of the memory is reserved for a body that does not arrive.
+  // Reserve more than half of the memory for request bodies, with a request whose body never arrives.
   const slow = sendRaw(server.url, [`${head(700_000)}x`], undefined, 400);
   await Bun.sleep(50);
   const { text } = await sendRaw(server.url, [head(500_000)], (seen) => seen.includes("}"));
@@ -60,7 +60,7 @@ test("the memory for request bodies is limited, and a request beyond the limit i
   expect(text).toStartWith("HTTP/1.1 503");
   expect(text).toContain('"error":"overloaded"');
   expect(text.toLowerCase()).toContain("retry-after: 1");
-  // The slow client has disconnected, so its memory is free again.
+  // The slow client has disconnected, so the memory reserved for its request body is free again.
   expect(server.http.probe.inflightBytes).toBe(0);
   expect(server.http.probe.waitingWrites).toBe(0);
 });
@@ -178,7 +178,7 @@ test("a write to a missing topic returns 404 only if the node has confirmed that
   for (const write of writes) expect((await write()).status).toBe(404);
   server.broker.readBarrier = async () => fail(refuse("no_quorum"));
   for (const write of writes) await client.refused(write(), "no_quorum");
-  // Another node has become leader before the confirmation.
+  // Simulate that another node becomes the leader while this node confirms its leadership for a read.
   server.broker.readBarrier = async () => {
     follow(server, "http://leader:1");
     return succeed(undefined);

@@ -59,7 +59,7 @@ test("the threads start when several writes wait, and no write is refused or los
   const client = async (): Promise<void> => {
     while (sent < 500) {
       sent += 1;
-      // These connections are kept for the next request until the node asks the client to reconnect.
+      // These requests use keep-alive connections, which are reused until the node asks the client to reconnect.
       const reply = await fetch(produce, { method: "POST", headers: HEADERS, body: "x" });
       expect(reply.status).toBe(200);
       await reply.text();
@@ -71,7 +71,7 @@ test("the threads start when several writes wait, and no write is refused or los
   await Promise.all(clients);
 
   expect(node.broker.partition(1, 0).nextOffset).toBe(sent);
-  // A stream that was opened before the HTTP threads started must continue.
+  // A streamed reply that was opened before the node started its HTTP threads must continue.
   const last = `id: ${sent - 1}\n`;
   let seen = "";
   for await (const piece of tail.body ?? []) {
@@ -168,8 +168,8 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
 });
 
 /**
- * Sends key puts on connections of their own. Each client leaves, and waits until the node has closed the connection. The
- * namespace `n` is percent-encoded, so that an HTTP thread passes the whole request on.
+ * Clients that each send a key put on a separate connection, hang up, and wait until the node has closed the connection. The
+ * namespace `n` is percent-encoded, so that an HTTP thread passes the whole request on to the main thread.
  */
 const IMPATIENT_CLIENTS = `
   for (let i = 0; i < 300; i++) {
@@ -182,7 +182,7 @@ const IMPATIENT_CLIENTS = `
 test("requests of clients that leave while the log's thread is busy do not pile up", async () => {
   await using node = await startHttpNode({ RF_HTTP_THREADS: "1" });
 
-  // This thread owns the log, and is blocked until all clients have left.
+  // The test's thread is also the node's main thread, which owns the log. It stays blocked until all clients have disconnected.
   const clients = [process.execPath, "-e", IMPATIENT_CLIENTS, new URL(node.url).port];
   expect(Bun.spawnSync(clients).exitCode).toBe(0);
 

@@ -10,7 +10,7 @@ import { startHttpNode } from "../../support/sim/http-node.ts";
 
 const SOURCE = { topic: "t" };
 
-/** The message of the refusal; undefined if the body is accepted. */
+/** The error message with which the node refuses a JSON body; undefined if the body is accepted. */
 function messageFor(schema: Parameters<typeof checkJson>[0], body: unknown): string | undefined {
   const checked = checkJson(schema, new TextEncoder().encode(JSON.stringify(body)));
   return checked.ok ? undefined : checked.error.message;
@@ -76,7 +76,7 @@ test("every route with a JSON body refuses unknown members", async () => {
   };
   const routes = Object.entries(document.paths).flatMap(([path, operations]) =>
     Object.entries(operations)
-      // The value of a record can be any JSON, which has an empty schema.
+      // Skip routes whose body is a record's value: it can be any JSON, so its schema is empty.
       .filter(([, { requestBody }]) => {
         const { schema = {} } = requestBody?.content["application/json"] ?? {};
         return Object.keys(schema).length > 0;

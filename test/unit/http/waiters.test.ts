@@ -1,4 +1,5 @@
-// Requests that wait for the broker. Each gets exactly one reply, with its own result, even if the result arrives in
+// Tests the table of HTTP requests that wait for the broker's result. Each gets exactly one reply, with its own result,
+// even if the result arrives in
 // several steps.
 
 import { describe, expect, test } from "bun:test";
@@ -15,7 +16,7 @@ import { refuse } from "../../../src/model/errors.ts";
 
 const REQUEST = new Request("http://node:1/broker/topics/t/produce?partition=0");
 
-/** A table of waiting requests with the services that it needs. */
+/** A test fixture: the table of HTTP requests that wait for the broker, with the services that the table needs. */
 class Desk {
   readonly admission = new Admission(1 << 30);
   readonly alarms = new Alarms();
@@ -27,7 +28,7 @@ class Desk {
   readonly stats = new RouteStats("POST", "/produce", new LoopTrace());
   readonly traffic = new TopicTraffic();
 
-  /** Adds a request that the broker has accepted. */
+  /** Adds a write request that the broker has accepted to the table of waiting requests. */
   take(timeoutMs = 60_000, maker = singleReply, hasTiming = false) {
     this.admission.reserve(10);
     const slot = this.waiters.open(REQUEST, this.stats, Bun.nanoseconds(), 10, timeoutMs);
@@ -132,7 +133,7 @@ test("a stopping node answers all waiting requests with what it knows", async ()
 
   expect(await (await stored.reply).text()).toBe(reply(7, false));
   expect(await (await unknown.reply).json()).toMatchObject({ outcome: "unknown" });
-  // The body of this request has not arrived. When it does, the request is refused.
+  // One request's body has not arrived yet, so it keeps waiting. When the body arrives, the request is refused.
   expect(desk.waiters.isWaiting(coming)).toBe(true);
   desk.waiters.refuse(coming, refuse("not_ready"));
   expect((await body).status).toBe(503);

@@ -1,4 +1,4 @@
-// Time limits of writes that are not produce requests. The class is tested alone and through the API.
+// Tests the timeouts of writes other than produce requests, both in isolation and through the HTTP API.
 
 import { expect, spyOn, test } from "bun:test";
 import { Alarms } from "../../../src/http/alarms.ts";

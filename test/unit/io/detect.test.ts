@@ -29,7 +29,7 @@ test.each(["uring", "worker"] as const)(
   "%s: close() closes all file descriptors",
   async (prefer) => {
     const path = testDirectory();
-    // After the first worker, Bun keeps some descriptors open.
+    // Open and close a disk once before counting: after its first worker thread, Bun keeps some file descriptors open.
     await (await openDisk(path, { prefer })).disk.close();
     const before = readdirSync("/proc/self/fd").length;
     for (let round = 0; round < 5; round += 1) {

@@ -1,5 +1,5 @@
-// Details of `NodeFiles` that the common tests of all disks do not check: file permissions, names in the quarantine,
-// and kinds of errors.
+// Tests details of `NodeFiles` (access to a real data directory) that the common tests of all disks do not check: file
+// permissions, names in the quarantine folder, and kinds of errors.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import {

@@ -17,7 +17,7 @@ const serve = (hostname: string): { readonly port: number; readonly url: string 
 
 const REQUEST = "GET / HTTP/1.1\r\nHost: here\r\n\r\n";
 
-/** Opens a connection and waits for its first reply. Before that, the kernel may not have handed it to the process. */
+/** Opens a connection and waits for its first reply. Before that reply, the server may not have accepted the connection. */
 async function connect(hostname: string, port: number) {
   const answers: string[] = [];
   const socket = await Bun.connect({
@@ -70,7 +70,7 @@ test.skipIf(!isLinux)("connections are counted approximately", async () => {
   const before = listener.connections();
   const open = await Promise.all(Array.from({ length: 100 }, () => connect("127.0.0.1", port)));
 
-  // This process contains both ends of each connection.
+  // Each connection counts twice, because the test's process holds both of its ends.
   expect(listener.connections() - before).toBeWithin(190, 211);
   expect(listener.descriptorsMax).toBeGreaterThan(200);
   for (const connection of open) connection.end();

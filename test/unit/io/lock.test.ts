@@ -54,7 +54,7 @@ test("the lock reports whether other users can write to the directory", () => {
 test("a child process does not keep the lock after its parent has released it", async () => {
   const lock = lockDirectory(directory);
   const child = Bun.spawn(["sh", "-c", "echo up; exec sleep 60"], { stdout: "pipe" });
-  // Between fork and exec, the child has copies of all descriptors. Its output shows that exec has happened.
+  // Between fork and exec, the child process has copies of all file descriptors. Its output shows that exec has happened.
   await child.stdout.getReader().read();
   lock.release();
 
@@ -94,7 +94,7 @@ test("without system calls, the id of a running process keeps the directory lock
   writeFileSync(path, "1\n");
   expect(refusalOf(() => lockDirectory(directory, noLibc))).toBe("data_locked");
 
-  // This number is above the highest process id of Linux.
+  // Write a process id to the lock file that is above the maximum of Linux, so no process can have it.
   writeFileSync(path, "4194305\n");
   const lock = lockDirectory(directory, noLibc);
 

@@ -1,4 +1,4 @@
-// Runs the common tests of all disks with io_uring, if it is available.
+// Runs the common tests of the `Disk` interface on the io_uring backend, if it is available.
 
 import { diskSuite } from "../../suites/disk.ts";
 import { hasRing, realDisk } from "../../support/disk/real-disk.ts";

@@ -1,4 +1,4 @@
-// Runs the common tests of all disks with the worker thread.
+// Runs the common tests of the `Disk` interface on the worker-thread backend.
 
 import { expect, test } from "bun:test";
 import { closeSync, openSync } from "node:fs";
@@ -21,6 +21,6 @@ test("close() does not wait for a background job that does not end", async () =>
   await disk.close();
 
   expect(performance.now() - begun).toBeWithin(1500, 10_000);
-  // Opening the pipe for writing unblocks the thread. In read-write mode, the open succeeds even without a reader.
+  // Opening the pipe for writing unblocks the disk's worker thread. In read-write mode, the open succeeds even without a reader.
   closeSync(openSync(join(path, "stuck"), "r+"));
 });

@@ -1,4 +1,4 @@
-// Checks that the page on recovery describes every log event, exit reason and `/ready` reason that needs an operator.
+// Checks that the documentation page on recovery describes every log event, exit reason and `/ready` reason that needs an operator.
 
 import { expect, test } from "bun:test";
 import { EXIT_CODES } from "../../../src/lib/fatal.ts";
@@ -12,7 +12,7 @@ test("the page contains every event that needs an operator, every exit reason of
   const whyNot = broker.slice(broker.indexOf("#whyNot(): string"), broker.indexOf("writeGate()"));
   const readyReasons = [...whyNot.matchAll(/"([a-z_]+)"/g)].map(([, reason = ""]) => reason);
   expect(readyReasons.length).toBeGreaterThan(5);
-  // Only the command-line tools end with these reasons, not a node.
+  // Only the command-line tools use these exit reasons. A node never does.
   const ofCommands = new Set([
     "ok",
     "node_unavailable",

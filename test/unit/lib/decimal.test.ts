@@ -6,7 +6,7 @@ import { Decimal, exactNumber } from "../../../src/lib/decimal.ts";
 import { parseExactJson, writeJson } from "../../../src/lib/json.ts";
 import { ExactSum } from "../../../src/streams/exact-sum.ts";
 
-/** Parses a number that must be valid, and returns its type and its text. */
+/** Parses a decimal number that must be valid, and returns the type and the text of the result. */
 const shown = (source: string): string => {
   const number = exactNumber(source);
   if (number === undefined) throw new Error(`${source} is refused`);

@@ -32,6 +32,6 @@ test("encodeHeaderBlock() writes the method, the scheme and literals by static n
 test("encodeHeaderBlock() encodes lengths of 127 and more in several bytes", () => {
   const block = encodeHeaderBlock({ method: "GET", path: `/${"a".repeat(199)}`, headers: {} }, "h");
 
-  // RFC 7541 section 5.1: 200 = 127 + 73.
+  // The path's length of 200 is encoded as 127 + 73: RFC 7541 section 5.1.
   expect([...block.subarray(5, 9)]).toEqual([0x04, 0x7f, 73, 0x2f]);
 });

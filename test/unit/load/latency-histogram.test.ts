@@ -1,4 +1,4 @@
-// Compares the histogram with a sorted array of the same values.
+// Compares the load generator's latency histogram with a sorted array of the same values.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

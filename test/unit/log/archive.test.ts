@@ -33,7 +33,7 @@ const chunk = (topicId: number, partition: number, baseOffset: number, texts: st
   values: texts.map(value),
 });
 
-/** Two segments with records of three partitions in turns. */
+/** Builds two log segments in which the records of three partitions alternate. */
 function builders(): readonly SegmentBuilder[] {
   const first = new SegmentBuilder(1)
     .write([{ chunks: [chunk(2, 0, 0, ["a0", "a1"]), chunk(1, 1, 0, ["b0"])] }])
@@ -55,8 +55,8 @@ const sourceOf = (segment: SegmentBuilder): ArchiveSource => ({
 });
 
 /**
- * Moves all records at or above the start offsets `floors` from all sources into one archive, in pieces of one chunk.
- * @returns its size.
+ * Moves all records at or above the start offsets `floors` from all source files into one archive file, one record batch (chunk)
+ * at a time. @returns the archive's size.
  */
 function move(
   files: SimDirectory,
@@ -99,7 +99,7 @@ const ALL = new Map([
   [partitionKey(2, 0), 0],
 ]);
 
-/** The content of an archive: partition, offset, log index, time, and the records. */
+/** Lists the content of an archive file: partition, offset, log index, time, and the records. */
 function contentOf(files: SimDirectory, validBytes: number): unknown[] {
   const found: unknown[] = [];
   const commands = new CommandCursor();
@@ -218,7 +218,7 @@ describe("damage", () => {
     scan();
     const missed: number[] = [];
     for (let at = 0; at < whole.length; at++) {
-      // Skip the zeros after the header, which fills a whole page.
+      // Skip the zeros that pad the archive file's header to a whole page.
       if (at > 64 && at < SEGMENT_DATA_START - 8) continue;
       for (let bit = 0; bit < 8; bit++) {
         const byte = whole[at] ?? 0;

@@ -31,7 +31,7 @@ function taken(node: SimNode, skipsDamage: boolean): StoredBackup {
   return stored(pieces);
 }
 
-/** A node with one topic of two partitions in several full segments, and possibly archives. */
+/** Creates a node with one topic of two partitions, stored in several full segments and possibly in archive files. */
 function written(mergeBytesMin: number): SimNode {
   const node = SimNode.ready(simDisk(), { limits: { ...OPTIONS.limits, mergeBytesMin } });
   const topic = node.topic("t", 2);
@@ -72,7 +72,7 @@ for (const [name, mergeBytesMin] of [
         if (at < 0) continue;
         damaged += 1;
         if (kind === "an unreadable sector") files.file(file).breakSector(at);
-        // In an entry, the commands follow the records.
+        // Within a log entry, the commands are stored after the records.
         else
           files.write(
             file,

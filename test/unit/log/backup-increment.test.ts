@@ -31,7 +31,7 @@ const stored = (name: string, bytes: Uint8Array): StoredBackup => ({
 class Shelf {
   readonly all = new Map<string, StoredBackup>();
 
-  /** Creates a backup of a node without the files that are in `held`. */
+  /** Takes a backup of a node. An incremental backup omits the files in `held`, which earlier backups contain. */
   take(node: SimNode, held?: HeldFiles): { backup: StoredBackup; held: HeldFiles } {
     const begun = node.broker.backup({ held });
     if (!begun.ok) throw new Error(`Refused: ${begun.error.code}`);

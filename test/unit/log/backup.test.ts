@@ -18,7 +18,7 @@ const OPTIONS = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeByte
 let ids = 0;
 const randomId = (): string => (++ids).toString(16).padStart(32, "0");
 
-/** Reads the rest of a stream. */
+/** Reads the rest of a backup stream. */
 function drain(node: SimNode, stream: BackupStream, between: () => void = () => undefined): Buffer {
   const pieces: Uint8Array[] = [];
   for (;;) {
@@ -98,7 +98,7 @@ describe("a restored directory", () => {
     expect(other.broker.committedOffset(topic, 0, "g1")).toBe(0);
     const again = other.send(topic, "0".padEnd(6000, "x"), { idempotencyKey: "k0" });
     expect(other.outcome(again)).toMatchObject({ firstOffset: 0, duplicate: 1 });
-    // Offsets of a rocket topic continue after those that the original node had reserved.
+    // After a restore, the offsets of an in-memory ("rocket") topic continue after those that the original node had reserved.
     const rocket = other.broker.topic("r")?.id ?? 0;
     expect(other.produce(rocket, "later")).toBe(65_536);
     const end = other.broker.partition(topic, 0).nextOffset;
@@ -166,7 +166,7 @@ describe("a restored directory", () => {
 });
 
 describe("a stream", () => {
-  /** A backup that is small enough to change each of its bytes. */
+  /** Creates a backup that is small enough for a test to corrupt each of its bytes in turn. */
   const small = (): Buffer => {
     const node = SimNode.ready(simDisk());
     node.produce(node.topic("t"), "a");
@@ -254,7 +254,7 @@ describe("a node", () => {
   });
 });
 
-/** Makes all disk jobs of this kind hang forever. */
+/** Makes all of a node's background disk jobs of the given kind hang forever. */
 function hold(node: SimNode, kind: string): void {
   const run = node.disk.run.bind(node.disk);
   node.disk.run = (job, token) => {
@@ -270,8 +270,8 @@ test("a segment without entries is not part of a backup, even if the previous se
     const topic = node.topic("t");
     node.produce(topic, "x".repeat(20_000));
     node.rest();
-    // After a torn write and without a prepared segment, the start creates a small segment, which is too small for
-    // the next write.
+    // After a torn write and without a preallocated segment, the node creates a small segment at startup. The next write does
+    // not fit into that segment.
     node.send(topic, "y".repeat(9000));
     const { log } = node.replica;
     node.until(() => !log.isIdle);

@@ -1,4 +1,4 @@
-// The reasons with which a node stops after a failed write.
+// Tests the exit reasons with which a node stops after a failed disk write.
 
 import { expect, test } from "bun:test";
 import { FileError, type FileErrorKind } from "../../../src/log/disk.ts";

@@ -1,5 +1,5 @@
-// Delta files contain the changes of the state by one segment, and base files the state after many segments. Loading
-// them must restore the same state as applying the entries.
+// Tests the files of saved state: a delta file contains the state changes of one segment, a base file a snapshot after many
+// segments. Loading them must restore the same state as applying the log entries.
 
 import { expect, test } from "bun:test";
 import { encodeText } from "../../../src/lib/bytes.ts";

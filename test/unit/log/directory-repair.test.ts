@@ -17,7 +17,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 const SMALL = {
   limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, mergeBytesMin: 1, segmentsKept: 1 },
 };
-/** More seeds find rare errors: `AYDER_SEEDS=1000`. */
+/** Number of random seeds to test. More seeds find rare errors: `AYDER_SEEDS=1000`. */
 const SEEDS = Number(process.env["AYDER_SEEDS"] ?? 25);
 const PARTITIONS = 3;
 /** Id of the topic that is not deleted, whose records the tests read back. */
@@ -28,7 +28,7 @@ const plan = (node: SimNode): RepairPlan => {
   return planRepair(node.disk.files, () => ++salt);
 };
 
-/** The reason why the next start fails, or undefined. */
+/** The reason why the node's next start fails; undefined if it succeeds. */
 function refusalOf(node: SimNode): string | undefined {
   try {
     node.restarted(SMALL);
@@ -39,7 +39,7 @@ function refusalOf(node: SimNode): string | undefined {
   }
 }
 
-/** A node with records, keys and a deleted topic. Its newest segment is not full. */
+/** Creates a node with records, keys and a deleted topic. Its newest segment is not full. */
 function written(seed: number): { readonly node: SimNode; readonly ends: readonly number[] } {
   const prng = new Prng(seed);
   const node = SimNode.ready(simDisk(seed, { writesOnce: false }), SMALL);
@@ -95,7 +95,7 @@ function readable(node: SimNode): ReadonlySet<string> {
   return read;
 }
 
-/** Changes a file that a start needs, or removes or truncates any file. */
+/** Damages a data directory: corrupts a file that the node needs to start, or removes or truncates any file. */
 function damage(files: Files, prng: Prng): string {
   const logs = files.list().filter((name) => parseFileName(name)?.kind === "log");
   const { segments } = readManifest(files);
@@ -138,7 +138,7 @@ function settle(files: Files): void {
   files.syncDirectory();
 }
 
-/** Repairs the directory. The power fails after `acts` file operations, and then the repair is repeated. */
+/** Repairs a node's data directory. The power fails after `acts` file operations, and then the repair is repeated. */
 function repaired(node: SimNode, acts: number): void {
   const { files } = node.disk;
   files.crashAfterPrimitives(acts);

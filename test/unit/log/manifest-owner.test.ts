@@ -1,4 +1,4 @@
-// Writes of the manifest run on another thread, which continues with queued writes while the node stops.
+// Tests writes of the log's manifest: they run on a worker thread, which continues with queued writes while the node stops.
 
 import { expect, test } from "bun:test";
 import { EMPTY_MANIFEST, readManifest } from "../../../src/log/format/manifest.ts";

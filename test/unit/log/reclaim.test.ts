@@ -1,4 +1,4 @@
-// Reclaiming of disk space: when the node merges the state for it, and which files it does not rewrite.
+// Tests reclaiming of disk space: when the node merges its state files for it, and which files the node does not rewrite.
 
 import { describe, expect, test } from "bun:test";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -21,7 +21,7 @@ function pass(node: SimNode, times: number): void {
   }
 }
 
-/** Fills this number of segments with records of a topic, then deletes all of them except the last. */
+/** Fills `segments` segments with records of a topic, then deletes all these records except the last. */
 function waste(node: SimNode, topic: number, segments: number): void {
   for (let i = 0; i < segments * 8; i += 1) node.produce(topic, new Uint8Array(8000));
   const { nextOffset } = node.broker.partition(topic, 0);

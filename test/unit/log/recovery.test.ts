@@ -36,14 +36,14 @@ const record = (bytes: number, baseOffset = 0): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(7)] }],
 });
 
-/** A segment of `writes` writes with one entry each. An empty frame at its end marks them as synced. */
+/** Builds a segment of `writes` writes with one log entry each. An empty frame at its end marks the writes as synced. */
 function segmentOf(sequence: number, writes: number, options = {}): SegmentBuilder {
   const built = new SegmentBuilder(sequence, options);
   for (let i = 0; i < writes; i++) built.write([EMPTY]);
   return built.write([]);
 }
 
-/** The reason and the message with which a start fails, or "none". */
+/** The reason and the message with which a node's start on these files fails, or "none". */
 function refusalOf(files: SimDirectory): string {
   try {
     recoverFrom(files);
@@ -256,7 +256,7 @@ describe("the open log", () => {
 });
 
 describe("the sealed log", () => {
-  /** Two sealed segments, of which only the first has its index and delta file, and an open segment. */
+  /** Builds a log of two sealed segments, of which only the first has its index and state delta file, and an open segment. */
   function sealedLog(): { files: SimDirectory; first: SegmentBuilder; second: SegmentBuilder } {
     const first = segmentOf(1, 2);
     const second = segmentOf(2, 2, { chain: first.chain });
@@ -343,7 +343,7 @@ describe("the sealed log", () => {
 });
 
 describe("crashes during a start", () => {
-  /** A log with a torn write, prepared segments and temporary files, so that a start must remove all of them. */
+  /** Builds a log with a torn write, preallocated segments and temporary files, all of which recovery must remove. */
   function tornLog(seed: number): SimDirectory {
     const first = segmentOf(1, 2);
     const second = new SegmentBuilder(2, { chain: first.chain })

@@ -6,11 +6,11 @@ import { reserveFor } from "../../../src/log/mod.ts";
 const MIB = 1 << 20;
 
 test.each([
-  // Segments of 64 MiB on volumes of 500 MiB, 1 GiB and 100 GiB.
+  // Segment size, volume size and expected reserve in MiB. First: 64 MiB segments on volumes of 500 MiB, 1 GiB and 100 GiB.
   [64, 500, 72],
   [64, 1024, 128],
   [64, 102_400, 192],
-  // With smaller segments, the node uses more of a small volume.
+  // With smaller segments, the node reserves less free space, and so can use more of a small volume.
   [16, 500, 62.5],
   [1, 100, 12.5],
 ])(

@@ -1,4 +1,5 @@
-// A scan of a segment returns its end, the reason for the end, and the last synced index that its frames contain.
+// Tests the scan of a segment file. It returns where the log ends, why it ends there, and the last synced index that the
+// write headers (frames) contain.
 
 import { describe, expect, test } from "bun:test";
 import { viewOf } from "../../../src/lib/bytes.ts";
@@ -17,7 +18,7 @@ const record = (bytes: number, baseOffset: number): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(9)] }],
 });
 
-/** Three writes of 1, 2 and 1 entries, and an empty frame that marks them as synced. */
+/** Builds a segment with three writes of 1, 2 and 1 log entries, and an empty frame that marks them as synced. */
 const built = (): SegmentBuilder =>
   new SegmentBuilder(1)
     .write([record(100, 0)])
@@ -213,7 +214,7 @@ describe("visitEntries()", () => {
     };
 
     expect(visit()).toEqual([1, 2, 3, 4]);
-    // Change the term of the first entry.
+    // Corrupt the Raft term of the segment's first log entry.
     files.file(segment.name).flipBit(SEGMENT_DATA_START + FRAME_BYTES + 16);
     expect(visit).toThrow("no valid entry");
   });

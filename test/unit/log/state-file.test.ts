@@ -1,4 +1,4 @@
-// State files, which contain the state as a list of items. All items are read as they were written, and all damage is
+// Tests state files, which contain a node's saved state as a list of items. All items are read as they were written, and all damage is
 // detected.
 
 import { describe, expect, test } from "bun:test";
@@ -25,7 +25,7 @@ const HEADER = {
   topicIdMax: 77,
 };
 
-/** A state file with this many items in each of its two sections. The items delete the topics 1, 2, 3, and so on. */
+/** Writes a state file with the given number of items in each of its two sections. The items delete the topics 1, 2, 3, and so on. */
 function written(keyed: number, window: number): SimDirectory {
   const files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
   const writer = new StateFileWriter(files, "f");

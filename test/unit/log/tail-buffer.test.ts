@@ -1,4 +1,4 @@
-// The buffers (slabs) in which writes are assembled. They also serve reads of recent entries, and are reused only
+// The buffers (slabs) in which log writes are assembled. They also serve reads of recent entries, and are reused only
 // when no write or read needs them.
 
 import { expect, test } from "bun:test";

@@ -61,7 +61,7 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_disk_free_bytes: "5e8", ayder_disk_reserve_bytes: "2e8" },
   ],
   AyderRecordsDamaged: [{ ayder_damaged_segments: "1" }, { ayder_damaged_segments: "0" }],
-  // The clock of promtool starts at 0.
+  // The clock of promtool starts at 0, so a certificate's expiry timestamp equals its remaining lifetime.
   AyderCertificateEnds: [
     { ayder_certificate_end_seconds: `${10 * DAY_S}` },
     { ayder_certificate_end_seconds: `${30 * DAY_S}` },

@@ -23,7 +23,7 @@ const syncMicros = new Histogram([100, 200]);
 const { broker } = SimNode.ready(simDisk());
 const newProbe = () => new NodeProbe(broker, "simulated", syncMicros);
 
-/** The text of `/metrics` of a node with these topics and groups. */
+/** The text of `/metrics` of a node with the given topics and consumer groups. */
 function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): Promise<string> {
   const latency = new Histogram(doublingBounds(0.001, 3));
   for (const seconds of [0.001, 0.003, 9]) latency.record(seconds);
@@ -286,7 +286,7 @@ test("the Grafana dashboard is up to date, and uses only existing metrics", asyn
   expect(await unknownNames(queries.join("\n"))).toEqual([]);
   const rules = queries.map((query, i) => ({
     record: `query:${i}`,
-    // Grafana replaces this variable with an interval.
+    // Grafana replaces `$__rate_interval` with an interval, so the test must do the same.
     expr: query.replaceAll("$__rate_interval", "5m"),
   }));
   await expectAccepted("rules", JSON.stringify({ groups: [{ name: "dashboard", rules }] }));

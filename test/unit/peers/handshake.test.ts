@@ -31,7 +31,7 @@ function wordOf(bytes: Uint8Array): { word: Word; body: Uint8Array } {
   return next;
 }
 
-/** Runs a handshake until it ends. @returns the last result of each side. */
+/** Runs the handshake between two nodes until it ends. @returns the last result of each side. */
 function exchange(
   dialler: DiallerHandshake,
   listener: ListenerHandshake,

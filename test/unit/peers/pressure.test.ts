@@ -17,7 +17,7 @@ test.each([
 ] as const)(
   "with %s, more than 16 MiB of unprocessed messages stop the sender",
   async (_what, pathsOf) => {
-    // The node does not read for longer than the silence timeout. This must not end the connection.
+    // The node does not read for longer than the timeout for silent peers. That must not close the peer connection.
     const times = { aliveMs: 10, silenceMs: 50 };
     await using one = peerNode("one", { tls: pathsOf?.("one"), times });
     await using other = peerNode("other", { tls: pathsOf?.("other"), times });

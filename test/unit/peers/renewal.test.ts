@@ -81,7 +81,7 @@ test("a log that grows during a renewal is not mistaken for an old copy, but a r
   await using one = node("one");
   await using other = node("other");
   await introducePair(one, other);
-  /** Replays what `other` has received: for each connection, whether it shows an old copy. Each message is a log index. */
+  /** For each connection that `other` has seen: whether its peer seems to run on an old copy of its data. Messages are log indexes. */
   const verdicts = (): boolean[] => {
     const positions = new PeerPositions({ members: [] }, []);
     return other.listener.deliveries.flatMap((delivery) => {
@@ -89,7 +89,7 @@ test("a log that grows during a renewal is not mistaken for an old copy, but a r
       return delivery.kind === "connected" ? [positions.met(delivery.from) !== undefined] : [];
     });
   };
-  // The handshake states index 5. Before it is complete, the old connection reports index 6.
+  // The new connection's handshake states log index 5. Before it is complete, the old connection reports index 6.
   one.transport.introduce(helloOf("one"), () => {
     one.transport.send("other", "urgent", [Uint8Array.of(6)]);
     return 5;

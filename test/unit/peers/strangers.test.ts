@@ -1,4 +1,4 @@
-// Connections to the cluster port from others than the peers: the node delivers none of their data.
+// Tests connections to the peer port from non-members of the cluster: the node delivers none of their data.
 
 import { describe, expect, test } from "bun:test";
 import { ClusterKey } from "../../../src/peers/keys.ts";

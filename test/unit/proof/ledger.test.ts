@@ -29,8 +29,8 @@ const record = (offset: number, id: string, place = 0, count = 1): ReadRecord =>
 });
 
 /**
- * A ledger with the acknowledged record `a` at offset 0, the acknowledged batch `b` at 1 and 2, and `c`, which has no
- * reply.
+ * Creates the crash test's ledger with the acknowledged record `a` at offset 0, the acknowledged batch `b` at offsets 1 and 2,
+ * and the unanswered write `c`.
  */
 function known(): Ledger {
   const ledger = new Ledger(1);

@@ -1,11 +1,11 @@
-// When a node releases the memory that queries have left, and when it must not pause for that.
+// Tests when a node releases the memory that finished queries have left behind, and when it must not pause for that.
 
 import { expect, test } from "bun:test";
 import { MemoryRelease } from "../../../src/queries/memory-release.ts";
 
 const DELAY_MS = 20;
 
-/** Ends two queries, runs `meanwhile`, and returns what the runtime was asked to do after the delay. */
+/** Ends two queries, runs `meanwhile`, and returns the calls to the runtime that the delayed release of memory has made. */
 async function callsAfter(
   load: { readonly busyMs: number; readonly heapBytes: number },
   meanwhile?: (release: MemoryRelease) => void,

@@ -42,7 +42,7 @@ test.each([1, 7, 8, 9, 100, 4096, 100_000])(
     }
     expect(got).toEqual(SENT);
 
-    // A query process writes received bytes directly into the buffer of the reader.
+    // Also test how a query process receives: it writes the bytes directly into the message reader's buffer.
     const direct: unknown[] = [];
     for (let at = 0; at < bytes.length; ) {
       take(read, direct);

@@ -1,4 +1,4 @@
-// Elections: votes, the persisted term and vote, timeouts, and nodes that must not become leader.
+// Tests Raft elections: votes, the persisted term and vote, timeouts, and nodes that must not become leader.
 
 import { describe, expect, test } from "bun:test";
 import { type RaftState, step } from "../../../src/raft/mod.ts";

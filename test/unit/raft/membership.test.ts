@@ -1,4 +1,4 @@
-// Changes of the membership are entries of the log. Only one change can be in progress.
+// Tests Raft membership changes: they are log entries, and only one change can be in progress.
 
 import { describe, expect, test } from "bun:test";
 import { mayChangeConfiguration, step } from "../../../src/raft/mod.ts";

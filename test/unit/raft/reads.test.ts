@@ -9,7 +9,7 @@ import { acknowledge, appendOf, leaderOf, nodeOf, receive } from "../../raft/nod
 const confirm = (state: RaftState, from: string, round: number) =>
   receive(state, { kind: "heartbeatReply", from, to: "a", term: state.term, round });
 
-/** A leader that has committed all entries up to 11. */
+/** Creates a Raft leader that has committed all log entries up to index 11. */
 function settled(over: Parameters<typeof leaderOf>[0] = {}): RaftState {
   const state = leaderOf(over);
   step(state, { kind: "persisted", index: 11, term: 5 });

@@ -1,4 +1,4 @@
-// Replication of entries, their acknowledgement and their commitment.
+// Tests the replication of Raft log entries, their acknowledgement and their commitment.
 
 import { describe, expect, test } from "bun:test";
 import { makeAppend, nextAppend, type RaftState, step, termAt } from "../../../src/raft/mod.ts";
@@ -6,7 +6,7 @@ import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { acknowledge, appendOf, leaderOf, NOTHING, nodeOf, receive } from "../../raft/node.ts";
 
-/** Takes all appends that can be sent to a follower, and marks each as sent with a size of `bytes`. */
+/** Takes all append messages that the leader can send to a follower, and marks each as sent with a size of `bytes`. */
 function pull(state: RaftState, to: string, bytes = 100): string[] {
   const sent: string[] = [];
   for (let i = 0; i < 20; i += 1) {
@@ -70,7 +70,7 @@ describe("commitment", () => {
 
   test("an entry of an earlier term is never committed by counting its replicas (Raft, figure 8)", () => {
     const state = leaderOf();
-    // All nodes have entry 10 of term 4, but only one has the leader's own first entry.
+    // All nodes have entry 10 of the earlier term 4, but only the leader has the first entry of its own term.
     expect(acknowledge(state, "b", 10).commitIndex).toBe(7);
     expect(acknowledge(state, "c", 10).commitIndex).toBe(7);
 
@@ -140,7 +140,7 @@ describe("a follower", () => {
     receive(state, appendOf({ from: "c", term: 6, lastIndex: 11 }));
     step(state, { kind: "stateSaved", term: 6, vote: "" });
 
-    // Entry 12 is from the leader of term 5. The leader of term 6 may have another entry at this index.
+    // Entry 12 is from the leader of term 5. The leader of term 6 may have another entry there, so the follower acknowledges only 11.
     expect(step(state, { kind: "persisted", index: 12, term: 5 }).messages).toMatchObject([
       { to: "c", term: 6, index: 11 },
     ]);
@@ -289,7 +289,7 @@ describe("sent messages", () => {
     const state = leaderOf();
     pull(state, "b");
     reject(state, "b", 10, [9, 3]);
-    // The leader's log has no entry of term 3. Entry 8 of term 1 is the last one that both logs can contain.
+    // The leader's log has no entry of term 3. Entry 8 of term 1 is the last entry that the follower's log can share with it.
     expect(pull(state, "b")).toEqual(["8-9"]);
     acknowledge(state, "b", 9);
     pull(state, "b");

@@ -9,7 +9,7 @@ import { acknowledge, appendOf, leaderOf, nodeOf, receive } from "../../raft/nod
 const offerOf = (index: number, indexTerm: number) =>
   ({ kind: "snapshot", from: "b", to: "a", term: 5, index, indexTerm }) as const;
 
-/** A leader whose first entry is 8, and a connected follower whose last entry is 3. */
+/** Creates a Raft leader whose compacted log starts at index 8, with a connected follower whose log ends at index 3. */
 function compacted(): RaftState {
   const state = leaderOf();
   step(state, { kind: "compacted", index: 7 });

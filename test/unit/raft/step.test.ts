@@ -1,4 +1,4 @@
-// Normal operation: a single node, and three nodes that elect a leader, replicate entries, and continue without one
+// Tests Raft in normal operation: a single node, and three nodes that elect a leader, replicate entries, and continue without one
 // of them.
 
 import { describe, expect, test } from "bun:test";
@@ -16,7 +16,7 @@ const alone = (over: Parameters<typeof nodeOf>[0] = {}): RaftState =>
     ...over,
   });
 
-/** A leader whose term begins after index 10. */
+/** Creates a Raft leader whose term begins after log index 10. */
 function leader(): RaftState {
   const state = alone();
   step(state, { kind: "campaign" });
@@ -143,7 +143,7 @@ describe("three nodes", () => {
     cluster.elect("a").propose("x");
     cluster.settle();
     cluster.cutOff.add("a");
-    // Only the old leader has this entry.
+    // Propose a log entry that only the old leader will have.
     cluster.node("a").propose("lost");
     cluster.tick(10, "b");
     // A node that recently heard from a leader refuses other candidates until its own timeout has passed.

@@ -15,7 +15,7 @@ function fill(cluster: SimCluster, topic: number, count: number): void {
   for (let i = 0; i < count; i += 1) cluster.produce(topic, `${i} ${"x".repeat(8000)}`);
 }
 
-/** A cluster with a stopped follower that misses some segments. */
+/** Creates a cluster with a stopped follower that lacks some segments of the log. */
 function lacking(
   options: SimClusterOptions,
   count = 80,

@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** Number of nodes that have synced an entry. */
+/** Number of nodes that have synced the log entry at `index`. */
 const holders = (cluster: SimCluster, index: number): number =>
   cluster.live().filter(({ replica }) => replica.log.syncedIndex >= index).length;
 

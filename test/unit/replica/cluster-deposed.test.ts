@@ -8,7 +8,7 @@ import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** A cluster whose leader has a topic with one record, and is cut off from the others. */
+/** Creates a cluster with a topic of one record, and cuts its leader off from the other nodes. */
 function cutOff(): {
   readonly cluster: SimCluster;
   readonly topic: number;
@@ -93,7 +93,7 @@ test("a deposed leader that returns removes entries that only it had, and their 
   for (const node of cluster.nodes) expect(node.texts(topic)).toEqual(["first", "kept"]);
   for (const node of cluster.nodes) expect(node.entries()).toEqual(leader.entries());
 
-  // The entries stay removed after a restart that reads the whole log.
+  // The old leader's truncated entries must stay removed after a restart that reads the whole log.
   old.powerLoss();
   old.start();
   cluster.settle();
@@ -157,7 +157,7 @@ test("a retry with an idempotency key is stored exactly once if the first write 
 
 test("a deposed leader forgets the idempotency keys of unfinished writes, and can lead again without them", () => {
   const { cluster, topic, old } = cutOff();
-  // The log of the old leader is so long that the next leaders have a shorter one when it leads again.
+  // Make the old leader's uncommitted log so long that the cluster's log is still shorter when that node leads again.
   for (let i = 0; i < 10; i += 1) {
     old.send(topic, `lost ${i}`);
     cluster.pass(5);

@@ -1,4 +1,4 @@
-// How a follower handles appends: it stores only complete entries of the current term, each once, with as few disk writes
+// How a follower handles Raft append messages: it stores only complete entries of the current term, each once, with as few disk writes
 // as possible.
 
 import { expect, test } from "bun:test";
@@ -15,7 +15,7 @@ function entriesOf(delivery: Delivery): number | undefined {
   return isAppend && peer.entriesStart < delivery.bytes.length ? peer.entriesStart : undefined;
 }
 
-/** Flips one bit in every append with entries that a node receives. `place` is the relative position, from 0 to 1. */
+/** Flips one bit in every append message with entries that a node receives. `place` is the relative position, from 0 to 1. */
 function damage(node: SimMember, place: number): { count: number } {
   const damaged = { count: 0 };
   node.transport.tap = (delivery) => {

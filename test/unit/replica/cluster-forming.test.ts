@@ -5,7 +5,7 @@ import { META_FILE } from "../../../src/log/format/metadata.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** Enough file operations to cover a node's joining of a cluster and a part of its following start. */
+/** Enough file operations to cover how a node joins a cluster, and part of its subsequent start. */
 const JOIN_PRIMITIVES = 24;
 
 /** The cluster ids in the metadata of the nodes; empty for a node that belongs to no cluster. */
@@ -134,7 +134,7 @@ test("nodes with different configured lists do not form a cluster, and log the r
 test("a power failure at any point of the founding leaves exactly one cluster after a restart", () => {
   for (const i of [1, 2]) {
     for (let primitives = 1; primitives <= JOIN_PRIMITIVES; primitives += 1) {
-      // The first node founds the cluster, and tells the second one.
+      // The first node bootstraps the cluster and then informs the second node.
       const cluster = new SimCluster({ bootstrap: "n1" }, primitives);
       for (const node of cluster.nodes) node.start();
       cluster.node(i).disk.crashAfterPrimitives(primitives);

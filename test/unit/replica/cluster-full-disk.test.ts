@@ -3,9 +3,9 @@
 import { expect, test } from "bun:test";
 import { SimCluster } from "../../support/sim/cluster.ts";
 
-/** Bytes of free disk space that are too few for another segment. */
+/** An amount of free disk space, in bytes, that is too small for another segment. */
 const FULL_BYTES = 1 << 12;
-/** Time in which a leader offers leadership to a node of higher priority several times. */
+/** A time that is long enough for a leader to offer leadership to a node of higher priority several times. */
 const OFFERS_MS = 60_000;
 
 test("a node of higher priority with a full disk does not become leader again until it has free space", () => {

@@ -5,10 +5,10 @@ import { expect, test } from "bun:test";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** Time in milliseconds that is too short for an election by timeout. */
+/** A time in milliseconds that is too short for an election timeout to expire. */
 const BEFORE_TIMEOUT_MS = 250;
 
-/** Leaves too little free space for another segment. */
+/** Leaves too little free space on a node's disk for another segment. */
 function fillUp(node: SimMember): void {
   node.disk.files.freeBytesLimit = 1 << 12;
 }
@@ -43,7 +43,7 @@ test("a leader under load hands over leadership to the requested node, and every
     const waiters: number[] = [];
     for (let i = 0; i < 30; i += 1) {
       waiters.push(old.send(topic, `${i}`));
-      // The last writes are not in the log yet. With odd seeds, none of the writes is.
+      // Leave the last writes pending, so they are not in the leader's log yet. With odd seeds, all writes stay pending.
       if (seed % 2 === 0 && i < 25) cluster.pass(1);
     }
     cluster.good(old.broker.transferLeadership(to.id));
@@ -158,7 +158,7 @@ test("a follower with a full disk delays no writes, and catches up when it has f
 
   expect(leader.texts(topic)).toHaveLength(20);
   expect(full.replica.log.syncedIndex).toBeLessThan(leader.replica.log.syncedIndex);
-  // The follower checks for free space only once per second.
+  // The follower with the full disk checks for free space only once per second.
   expect(tries).toBeLessThanOrEqual(1 + (cluster.nowMs - from) / 1000);
 
   full.disk.files.freeBytesLimit = 2 ** 26;
@@ -172,8 +172,8 @@ test("a leader whose disk does not respond hands over leadership, even with entr
   stuck.disk.isStalled = true;
   const waiter = stuck.send(topic, "x");
   cluster.until(() => !stuck.replica.log.isIdle);
-  // The creation of a topic is an entry of its own. It is already in the log, but is not sent before the disk write has
-  // begun.
+  // The creation of a topic gets its own log entry. The leader appends that entry, but does not send it to the followers before
+  // the disk write has begun.
   const request = { name: "u", partitions: 1, mode: "sealed" as const, ttlMs: 0, maxBytes: 0 };
   const answer = stuck.broker.createTopic(request);
   cluster.until(() => cluster.live().some((node) => node !== stuck && node.replica.isLeading));

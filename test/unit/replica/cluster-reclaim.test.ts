@@ -14,7 +14,7 @@ const LIMITS = {
   segmentsKept: 0,
   mergeBytesMin: 1,
   scrubPassMs: 1e12,
-  // Disable background reclaiming: records move to archives only when the test requests it.
+  // Disable background reclaiming of disk space: live records move to archive files only when the test requests it.
   reclaimBytesPerSecond: 0,
 };
 /** Number of records of 8 KiB, most of which are deleted. Seven of them fill a segment. */
@@ -63,7 +63,7 @@ function expectWhole(
   }
 }
 
-/** The name of a node's archive, and a position in the middle of its records. */
+/** The name of a node's archive file, and a position in the middle of that file's records. */
 function archiveOf(node: SimMember): { readonly name: string; readonly middle: number } {
   const archive = node.replica.log.segments.all().find(({ kind }) => kind === "archive");
   if (archive === undefined) throw new Error("There is an archive");

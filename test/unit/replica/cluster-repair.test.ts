@@ -10,10 +10,10 @@ import type { SimMember } from "../../support/sim/member.ts";
 
 const RECORDS = 40;
 
-/** With little memory, reads go to the disk, where they find the damage. */
+/** Small log buffers, so that reads go to the disk, where they find the damage. */
 const LITTLE_MEMORY = { tailBytes: 1 << 15, slabBytes: 1 << 15 };
 
-/** A cluster with several sealed and indexed segments. */
+/** Creates a cluster with several sealed and indexed segments. */
 function filled(
   scrubPassMs = 1e12,
   seed = 1,
@@ -61,7 +61,7 @@ test.each(LOSSES.flatMap((loss) => [["follower", loss] as const, ["leader", loss
 
     expect(isServed(node, topic)).toBe(false);
     expect(node.probe.cluster().damagedSegments).toBe(1);
-    // Other records are still served, and writes are accepted.
+    // Despite the damage, the node still serves other records and accepts writes.
     cluster.produce(cluster.topic("other"), "y");
     cluster.until(() => isRepaired(node));
 
@@ -107,7 +107,7 @@ test("damage in a segment without entries does not delay other repairs", () => {
   node.start();
   cluster.until(() => node.hasSaid("files_installed"));
   cluster.until(() => node.hasReplica);
-  // While the node is cut off and idle, it appends an empty frame. The next entries no longer fit into the segment.
+  // While the node is cut off and idle, it appends an empty frame to its log. The next entries then do not fit into the segment.
   cluster.isolate(node);
   cluster.pass(300);
   const { active } = node.replica.log.segments;
@@ -220,7 +220,7 @@ test("a repair waits while the disk is full, and continues together with other w
   expect(isServed(old, topic)).toBe(false);
   cluster.pass(20_000);
   const said = old.said.length;
-  // The repair and the removal of uncommitted entries must both be recorded in the manifest, for which there is no space.
+  // The manifest must record both the segment's repair and the truncation of uncommitted entries, but the disk is full.
   cluster.heal();
   cluster.pass(10_000);
 
@@ -241,7 +241,7 @@ test("a failed repair leaves no files behind, and is not retried immediately", (
   cluster.settle();
   const files = node.disk.files.list();
   node.disk.corruptSyncedSector(segmentOf(node), 20_000);
-  // There is enough space for the manifest, but not for a segment.
+  // Leave enough free disk space for the manifest, but not for a segment.
   node.disk.files.freeBytesLimit = 1 << 15;
   expect(isServed(node, topic)).toBe(false);
   cluster.pass(60_000);

@@ -1,10 +1,10 @@
-// A voter that lost its data. Its votes and acknowledgements do not count until the others have made it a voter again,
+// Tests a voter that lost its data. Its votes and acknowledgements do not count until the other nodes have made it a voter again,
 // because it no longer knows what it had acknowledged.
 
 import { expect, test } from "bun:test";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 
-/** A cluster in which a write is on the leader and on one follower, which is then wiped; the other one lacks it. */
+/** Creates a cluster in which a write is on the leader and on one follower, which is then wiped. The other follower lacks the write. */
 function promiseLost(): {
   readonly cluster: SimCluster;
   readonly topic: number;
@@ -25,7 +25,7 @@ test("a voter that lost its disk does not elect a node that misses what the vote
   behind.start();
   cluster.pass(20_000);
 
-  // The node has joined the cluster by now, but does not vote.
+  // The wiped node has rejoined the cluster by now, but does not vote.
   expect(wiped.hasReplica).toBe(true);
   expect(wiped.replica.raft.isFenced).toBe(true);
   expect(behind.replica.raft.role).not.toBe("leader");
@@ -185,7 +185,7 @@ test("a node whose files contain another history than the leader's moves them aw
   own.cluster.settle();
   own.cluster.leader().send(own.topic, "next");
   expect(() => own.cluster.settle()).toThrow("holds other entries than this node's");
-  // A supervisor would restart the process.
+  // The node has stopped with a fatal error: restart its process, as a supervisor would.
   exchanged.restart();
   own.cluster.settle();
 

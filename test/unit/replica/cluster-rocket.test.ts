@@ -1,4 +1,4 @@
-// Rocket topics in a cluster. Only the leader has the records, and no offset is assigned twice, even if two nodes believe
+// Tests in-memory ("rocket") topics in a cluster. Only the leader has the records, and no offset is assigned twice, even if two nodes believe
 // that they lead.
 
 import { expect, test } from "bun:test";
@@ -8,7 +8,7 @@ import type { SimMember } from "../../support/sim/member.ts";
 
 const BLOCK = 65_536;
 
-/** Creates a rocket topic and returns its id. */
+/** Creates an in-memory ("rocket") topic and returns its id. */
 const rocketTopic = (cluster: SimCluster, name: string): number =>
   cluster.good(
     cluster

@@ -1,4 +1,4 @@
-// The clock of the log when wall clocks are wrong: no single node can change it much, and it never goes back.
+// Tests the clock that timestamps log entries when wall clocks are wrong: no single node can shift it much, and it never goes back.
 
 import { expect, test } from "bun:test";
 import { newEntryHeader, readEntryHeader } from "../../../src/log/mod.ts";
@@ -8,7 +8,7 @@ import type { SimMember } from "../../support/sim/member.ts";
 const HOUR_MS = 3600 * 1000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 
-/** Timestamps of all entries of a node. */
+/** The timestamps of all log entries of a node. */
 function timesOf(node: SimMember): number[] {
   const bytes = node.entries();
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -21,7 +21,7 @@ function timesOf(node: SimMember): number[] {
   return times;
 }
 
-/** Difference between the newest entry's timestamp and a correct clock. */
+/** Milliseconds by which the timestamp of a node's newest log entry is ahead of a correct clock. */
 const aheadMs = (cluster: SimCluster, node: SimMember): number =>
   (timesOf(node).at(-1) ?? 0) - (cluster.node(1).clock.wallMs() - cluster.node(1).wallSkewMs);
 
@@ -30,7 +30,7 @@ function handTo(cluster: SimCluster, to: SimMember): void {
   cluster.until(() => to.replica.isLeading);
 }
 
-/** Writes records for the given time. */
+/** Keeps producing records for `elapsedMs` simulated milliseconds. */
 function writeFor(cluster: SimCluster, topic: number, elapsedMs: number): void {
   const untilMs = cluster.nowMs + elapsedMs;
   while (cluster.nowMs < untilMs) {
@@ -82,7 +82,7 @@ test("a new leader sets the log's clock forward to its own if a majority of the 
   const topic = cluster.topic("t");
   cluster.produce(topic, "x");
   const [first, second] = cluster.followers();
-  // Two of three clocks have been corrected. The leader is an hour behind them.
+  // The wall clocks of both followers have been corrected. The leader's clock is now an hour behind them.
   for (const node of [first, second]) node.wallSkewMs = HOUR_MS;
   cluster.pass(500);
   writeFor(cluster, topic, 500);

@@ -1,5 +1,5 @@
-// The work of one node: one disk write at a time, an empty frame after the last write, background work that finishes, and a
-// stop after disk errors.
+// Tests the replica of one node: one disk write at a time, an empty frame that marks the last write as synced, background work
+// that finishes, and a stop after disk errors.
 
 import { expect, test } from "bun:test";
 import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
@@ -94,7 +94,7 @@ test.each(["corruptSyncedSector", "breakSyncedSector"] as const)(
       const rest = node.values(topic, 0, nextOffset, 20).map(([first]) => first);
       expect(rest).toEqual(Array.from({ length: 20 - nextOffset }, (_, i) => nextOffset + i));
       expect(node.replica.healing.repairs.size).toBe(1);
-      // The scrub finds the damage repeatedly.
+      // Let enough time pass for the background scrub to find the same damage repeatedly.
       for (let i = 0; i < 100; i++) {
         node.clock.pass(1000);
         node.rest();
@@ -163,7 +163,7 @@ test("the segment size can be increased at a restart, even with a power failure 
     let isAnswered = false;
     try {
       node.disk.crashAfterPrimitives(primitives);
-      // The record is too large for the segment that was prepared before.
+      // The record is too large for the segment that the node preallocated before its restart.
       node.produce(topic, "y".repeat(100_000));
       isAnswered = true;
       node.rest();

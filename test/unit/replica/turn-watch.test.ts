@@ -1,4 +1,4 @@
-// Turns of the event loop that take too long are logged, at a limited rate.
+// Tests that passes (turns) of the event loop that take too long are logged, at a limited rate.
 
 import { expect, test } from "bun:test";
 import type { Logger } from "../../../src/lib/logger.ts";

@@ -361,7 +361,7 @@ describe("encodings", () => {
 });
 
 describe("malicious input", () => {
-  /** Nested records, each with two fields of the next type. They contain 2^depth values and need no bytes. */
+  /** Builds a schema of nested Avro records, each with two fields of the next type. Its 2^depth values are encoded in zero bytes. */
   const doubling = (depth: number, more: object) => {
     let type: unknown = { type: "record", name: "R0", fields: [] };
     for (let i = 1; i <= depth; i++)

@@ -1,4 +1,4 @@
-// The rules for comparisons. docs/concepts/streams.md contains the same table.
+// Tests the rules by which queries compare values. docs/concepts/streams.md contains the same table.
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -9,7 +9,7 @@ import {
   type Value,
 } from "../../../src/streams/compare.ts";
 
-/** Left value, right value, their order, and whether they are equal. */
+/** Test cases for comparing values: left value, right value, their order, and whether they are equal. */
 const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] = [
   // Numbers are compared by value.
   [1, 2, -1, false],
@@ -21,7 +21,7 @@ const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] =
   [9007199254740993n, 9007199254740993n, 0, true],
   [10n ** 30n, 1e30, -1, false],
   [2n ** 70n, 2 ** 70, 0, true],
-  // A text that contains a number, compared with a number.
+  // A string that contains a number is compared numerically with a number.
   [7, "7", 0, true],
   ["7", 7, 0, true],
   [7, "7.0", 0, true],

@@ -1,4 +1,4 @@
-// Filters: every operator with every type of value, including missing fields and null, and the refused conditions.
+// Tests the filters of queries: every operator with every type of value, including missing fields and null, and the refused conditions.
 
 import { describe, expect, test } from "bun:test";
 import { parseExactJson } from "../../../src/lib/json.ts";
@@ -52,7 +52,7 @@ const CASES: readonly (readonly [string, string, Value | undefined, boolean])[] 
   ["big", "eq", 9007199254740993n, true],
   ["big", "eq", 9_007_199_254_740_992, false],
   ["big", "gt", 9_007_199_254_740_992, true],
-  // A missing field matches only `exists: false`.
+  // A record that lacks the field matches only the filter condition `exists: false`.
   ["absent", "eq", null, false],
   ["absent", "ne", 1, false],
   ["absent", "lt", 1, false],

@@ -212,7 +212,7 @@ describe("malicious input", () => {
     expect(refusalOf(braces)?.message).toContain("Unexpected end");
     expect(refusalOf(comments)?.code).toBe("invalid_schema");
     expect(refusalOf(fields)).toBeUndefined();
-    // Measures processor time, because other processes may use the machine.
+    // Measure CPU time instead of elapsed time, because other processes may use the machine.
     const { user, system } = process.cpuUsage(before);
     expect((user + system) / 1000).toBeLessThan(2000);
   });

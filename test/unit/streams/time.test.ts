@@ -1,4 +1,4 @@
-// Times in fields, compared with JavaScript's `Date`.
+// Tests how queries parse timestamps in record fields, compared with JavaScript's `Date`.
 
 import { describe, expect, test } from "bun:test";
 import { isoDay, isoMoment, timeOf } from "../../../src/streams/time.ts";

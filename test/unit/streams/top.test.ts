@@ -1,4 +1,4 @@
-// `Top` keeps the first items of an order, and `SortedNumbers` finds numbers by position. Both are compared with
+// `Top` keeps the first N items of a sort order, and `SortedNumbers` finds numbers by position. Both are compared with
 // sorted lists.
 
 import { describe, expect, test } from "bun:test";

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { Wire } from "../../support/fuzz/wire.ts";
 
-/** Reads the replies of a server that always sends this text. */
+/** Returns the replies that the fuzzer's HTTP client parses from a server that always sends the given text. */
 async function repliesTo(
   text: string,
 ): Promise<{ readonly wire: Wire; readonly isSettled: boolean }> {

@@ -13,10 +13,10 @@ import {
 
 const PARTITION = "orders/0";
 
-/** Parameters of a generated history. */
+/** Parameters for generating a history of client operations for the linearizability checker. */
 interface Shape {
   readonly operations: number;
-  /** Maximum number of operations that overlap. */
+  /** Maximum number of operations in the generated history that overlap in time. */
   readonly overlap: number;
   readonly countMax: number;
   readonly unknownShare: number;
@@ -69,14 +69,14 @@ const appendsOf = (history: readonly Operation[]): AppendOperation[] =>
 const readsOf = (history: readonly Operation[]): ReadOperation[] =>
   history.filter((operation) => operation.kind === "read");
 
-/** Replaces one operation of a history. */
+/** Returns a history of client operations in which the operation `from` is replaced by `to`. */
 const swapped = (history: readonly Operation[], from: Operation, to: Operation): Operation[] =>
   history.map((operation) => (operation === from ? to : operation));
 
 const SEEDS = Array.from({ length: 40 }, (_, i) => i + 1);
 
 /**
- * Changes a history for each seed with `damage`, and expects that the checker finds the error. `damage` returns
+ * Corrupts a history for each seed with `damage`, and expects the linearizability checker to notice. `damage` returns
  * `undefined` if the history contains nothing to change.
  */
 function expectFound(damage: (history: Operation[], prng: Prng) => Operation[] | undefined): void {
@@ -315,7 +315,7 @@ function distorted(history: readonly Timed[], prng: Prng): Timed[] {
 
 type Timed = Exclude<Operation, { readonly kind: "keyStates" }>;
 
-/** Searches for a valid order of the operations. It tries every order that their times allow. */
+/** Searches for a valid linearization of the operations by brute force: tries every order that their times allow. */
 function isOrderable(history: readonly Timed[]): boolean {
   const search = (left: readonly Timed[], length: number): boolean => {
     if (left.every((operation) => operation.kind === "append" && operation.outcome === "unknown"))

@@ -31,7 +31,7 @@ function simDisk(seed: number, options: Partial<SimDiskOptions> = {}): SimDisk {
 
 const SEEDS = Array.from({ length: 200 }, (_, seed) => seed);
 
-/** Expects that the runs with all seeds together produced every outcome in `all`, and no other. */
+/** Expects that the test runs of all seeds together produced every outcome in `all`, and no other. */
 function expectSeen(seen: ReadonlySet<string>, all: readonly string[]): void {
   expect([...seen].sort()).toEqual([...all].sort());
 }
@@ -55,7 +55,7 @@ function crashed(disk: SimDisk): SimDisk {
   return disk.reopened();
 }
 
-/** Appends `bytes` bytes of the given value. */
+/** Appends `bytes` bytes of the given value to a file on the simulated disk. */
 function append(
   disk: SimDisk,
   name: string,
@@ -224,7 +224,7 @@ test("replace_file leaves the old or the new content after a power failure at an
     }
   }
 
-  // The rename is the fifth operation. Before it, the file must have its old content.
+  // The rename is the fifth file operation. After a crash before it, the file must have its old content.
   expectSeen(seen, ["1:1", "2:1", "3:1", "4:1", "5:1", "5:2", "6:1", "6:2"]);
 });
 

@@ -146,11 +146,12 @@ export class Broker {
   }
 
   #whyNot(): string {
-    const { appliedIndex, gate, isRemoved, raft } = this.replica;
+    const { appliedIndex, gate, isRemoved, raft, wasMember } = this.replica;
     if (gate.isStopping) return "stopping";
-    // A node that was ever a member has applied at least one entry.
-    if (isRemoved) return appliedIndex === 0 ? "waits_to_be_added" : "removed";
-    // Only a leader can re-sync this node. If a majority has lost its data, there will never be one.
+    if (isRemoved && wasMember) return "removed";
+    // A new node replays the log before it reaches the entry that adds it to the cluster.
+    if (isRemoved) return appliedIndex === 0 ? "waits_to_be_added" : "replaying";
+    // Only a leader can re-sync this node. If a majority of the nodes has lost its data, no leader will ever be elected.
     if (raft.isFenced) return raft.leaderId === undefined ? "waits_for_majority" : "repairing";
     return raft.leaderId === undefined ? "no_leader" : "replaying";
   }
@@ -398,7 +399,7 @@ export class Broker {
       mayCutChunks: true,
     });
     return slices instanceof Promise
-      ? // The start offset may have risen during the read: the caller needs the new one.
+      ? // The partition's start offset may have risen during the disk read, so return the current start offset.
         slices.then((found) => ({
           slices: found,
           startOffset: Math.max(startOffset, this.partition(topicId, partition).startOffset),

@@ -16,7 +16,9 @@ export class Incarnations {
   readonly #addresses: readonly PeerAddress[];
   /** The incarnation (data directory id) of each member, by node id, according to the current membership. */
   readonly #known = new Map<string, string>();
-  /** Epoch of the newest membership without this node that a peer has sent. */
+  /** Epoch of the last cluster membership that listed this node. 0: that was before its start. Infinity: it is a new node. */
+  #listedEpoch: number;
+  /** Epoch (version number) of the newest membership that a peer has sent and that does not include this node. */
   #removedEpoch = 0;
   #toldMs = 0;
   #toldIndex = 0;
@@ -25,8 +27,8 @@ export class Incarnations {
   constructor(consensus: Consensus, addresses: readonly PeerAddress[]) {
     this.#consensus = consensus;
     this.#addresses = addresses;
-    for (const { nodeId, incarnation } of consensus.membership.members)
-      this.#known.set(nodeId, incarnation);
+    this.#listedEpoch = consensus.configurationIndex > 0 ? 0 : Number.POSITIVE_INFINITY;
+    this.configured(consensus.membership);
   }
 
   /**
@@ -43,7 +45,12 @@ export class Incarnations {
     return denials.length > others.length / 2;
   }
 
-  /** Whether the peer has the incarnation that the membership states, and has not lost acknowledged entries. */
+  /** Whether this node is or was a member of the cluster. False for a new node while it replays memberships from before it was added. */
+  get wasMember(): boolean {
+    return this.#consensus.membership.epoch >= this.#listedEpoch;
+  }
+
+  /** Whether the peer has the incarnation (data directory id) that the membership lists, and has not lost acknowledged entries. */
   isKnown(from: PeerHello): boolean {
     const { members } = this.#consensus.membership;
     const member = members.find(({ nodeId }) => nodeId === from.nodeId);
@@ -62,8 +69,9 @@ export class Incarnations {
    * Called when a new membership has taken effect. Resets the replication progress of nodes with a new incarnation (data
    * directory id): they may lack entries that they acknowledged before.
    */
-  configured({ members }: Membership): void {
+  configured({ epoch, members }: Membership): void {
     for (const { nodeId, incarnation } of members) {
+      if (nodeId === this.#consensus.self.nodeId) this.#listedEpoch = epoch;
       const before = this.#known.get(nodeId);
       this.#known.set(nodeId, incarnation);
       if (before !== undefined && before !== incarnation) this.#consensus.forget(nodeId);

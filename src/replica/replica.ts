@@ -251,6 +251,11 @@ export class Replica {
     return this.#incarnations.isRemoved;
   }
 
+  /** Whether this node is or was a member of the cluster, rather than a new node that waits to be added. */
+  get wasMember(): boolean {
+    return this.#incarnations.wasMember;
+  }
+
   /** Whether the configured node list differs from the cluster's members. If so, the list only supplies addresses. */
   get isListOther(): boolean {
     return isOtherThan(this.#options.cluster.addresses, this.membership);

@@ -5,7 +5,7 @@ import { mayChangeConfiguration } from "../../../src/raft/mod.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** The request that adds a node. */
+/** Builds the request that adds a node to the cluster's membership. */
 const requestOf = (node: SimMember): Parameters<SimMember["broker"]["addNode"]>[0] => ({
   nodeId: node.id,
   address: `${node.id}:7000`,
@@ -135,8 +135,8 @@ test("only one membership change runs at a time: a second one is refused until t
 
   expect(cluster.refusal(refused)).toBe("change_in_progress");
   cluster.good(added);
-  // The leader is still saving the first change, and then records that the new node has joined. The client need not retry
-  // because of that.
+  // The leader is still saving the first membership change, and then records that the new node has joined. Neither must force
+  // the client to retry its next change.
   cluster.good(leader.broker.removeNode(first.id));
   expect(leader.replica.membership.voters).not.toContain(first.id);
 });
@@ -145,7 +145,7 @@ test("a membership change that waits for another change fails when the leader lo
   const { cluster } = withSpare();
   const old = cluster.leader();
   changeOf(cluster, "add", cluster.node(4));
-  // The leader records that the new node has joined, which no other node can confirm.
+  // Wait until the leader starts the membership change that marks the new node as joined. Once isolated, it cannot commit it.
   cluster.until(
     () => !old.replica.consensus.isSavingMembership && !mayChangeConfiguration(old.replica.raft),
   );
@@ -156,7 +156,7 @@ test("a membership change that waits for another change fails when the leader lo
   expect(["not_leader", "not_ready"]).toContain(cluster.refusal(removed));
   cluster.heal();
   cluster.settle();
-  // The change was reported as failed, so it must not happen later.
+  // The membership change was reported as failed, so it must not take effect later.
   expect(cluster.leader().replica.membership.voters).toEqual(["n1", "n2", "n3"]);
   changeOf(cluster, "remove", cluster.followers()[0]);
 });
@@ -176,7 +176,7 @@ test("adding a member again changes nothing; another address or priority is refu
   for (const other of [
     { nodeId, address: "elsewhere:1" },
     { nodeId, address, priority: 7 },
-    // A new name with the address of another member: one of the two could never be reached.
+    // A new node id with the address of another member is invalid: one of the two nodes could never be reached.
     { nodeId: "n9", address },
   ])
     expect(cluster.refusal(leader.broker.addNode(other))).toBe("node_exists");
@@ -205,6 +205,51 @@ test("a node that knows that it was removed is not ready and reports no leader u
   cluster.produce(topic, "x");
   cluster.until(() => removed.broker.status().ready);
   expect(removed.texts(topic)).toHaveLength(6);
+});
+
+test("a founding member that is removed before it has applied an entry reports its removal", () => {
+  const cluster = new SimCluster();
+  for (const node of cluster.founders) node.start();
+  cluster.until(() => cluster.live().length === 3);
+  const away = cluster.node(3);
+  away.kill();
+  cluster.settle();
+  changeOf(cluster, "remove", away);
+
+  away.start();
+  cluster.pass(5000);
+
+  expect(away.broker.status()).toMatchObject({ ready: false, reason: "removed" });
+});
+
+test("a removed node that starts with an empty disk waits to be added", () => {
+  const cluster = SimCluster.ready();
+  const [node] = cluster.followers();
+  changeOf(cluster, "remove", node);
+
+  node.wipe();
+  node.start();
+  cluster.pass(5000);
+
+  expect(node.broker.status()).toMatchObject({ ready: false, reason: "waits_to_be_added" });
+});
+
+test("a new node never reports that it was removed while it is added and catches up", () => {
+  const { cluster, topic } = withSpare();
+  changeOf(cluster, "remove", cluster.followers()[0]);
+  for (let i = 0; i < 100; i += 1) cluster.produce(topic, "x".repeat(10_000));
+  const reasons = new Set<string | undefined>();
+  const fourth = cluster.node(4);
+
+  void cluster.leader().broker.addNode(requestOf(fourth));
+  cluster.until(() => {
+    const status = fourth.hasReplica ? fourth.broker.status() : undefined;
+    reasons.add(status?.reason);
+    return status?.ready === true;
+  });
+
+  expect(reasons).toContain("replaying");
+  expect(reasons).not.toContain("removed");
 });
 
 test("a leader that was removed is not ready either", () => {

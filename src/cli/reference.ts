@@ -1,4 +1,4 @@
-// Generates the command-line reference from the table of commands, so that the two cannot differ.
+// Generates the command-line reference from the table of commands, so that the documentation cannot differ from the program.
 
 import { argumentText, explain, optionText, usageOf } from "./help.ts";
 import { allOptionsOf } from "./lookup.ts";
@@ -20,7 +20,7 @@ export function describeCommands(): string {
   const sections = COMMAND_LIST.map(([name, facts]) => {
     const lines = [`## ayder ${name}`, "", facts.summary];
     if (facts.details !== undefined) lines.push(facts.details);
-    lines.push("", "```text", usageOf(name), "```", "", "| word | meaning |", "| --- | --- |");
+    lines.push("", "```text", usageOf(name), "```", "", "| argument | meaning |", "| --- | --- |");
     for (const word of facts.arguments)
       lines.push(`| \`${argumentText(word)}\` | ${explain(word)} |`);
     for (const [option, of] of Object.entries(allOptionsOf(name)))

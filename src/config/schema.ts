@@ -123,9 +123,14 @@ export const ConfigSchema = v.object({
     undefined,
     128 * MIB,
     1024 * 1024 * MIB,
-    "Memory in bytes that one of these processes may take. Beyond it, the node ends the process, and the request fails with `limit_exceeded`. Default: a quarter of the memory of the machine or container, at most 1 GiB and at least 256 MiB.",
+    "Memory in bytes that one query process may take. Beyond it, the node ends the process, and the request fails with `limit_exceeded`. Default: a quarter of the memory of the machine or container, at most 1 GiB and at least 256 MiB.",
   ),
-  RF_BODY_BYTES_MAX: wholeNumber(16 * MIB, 1024, 256 * MIB, "Largest request body in bytes."),
+  RF_BODY_BYTES_MAX: wholeNumber(
+    16 * MIB,
+    1024,
+    256 * MIB,
+    "Largest request body in bytes. One write can store less than 64 MiB, even if this limit is higher.",
+  ),
   RF_RECORD_BYTES_MAX: wholeNumber(MIB, 1, 64 * MIB, "Largest value of a record in bytes."),
   RF_IDEMPOTENCY_TTL_MS: wholeNumber(
     86_400_000,
@@ -151,7 +156,7 @@ export const ConfigSchema = v.object({
   ),
   RF_TLS_CERT: optionalPath("Certificate chain for HTTPS, PEM. Needs RF_TLS_KEY."),
   RF_TLS_KEY: optionalPath(
-    "Private key of that certificate, PEM, without a passphrase. Needs RF_TLS_CERT.",
+    "Private key of the HTTPS certificate, PEM, without a passphrase. Needs RF_TLS_CERT.",
   ),
   RF_METRICS_OPEN: onOff(true, "`1`: `/metrics` needs no token."),
   RF_DOCS_OPEN: onOff(true, "`1`: `/`, `/swagger`, `/openapi.json` and `/docs` need no token."),
@@ -227,11 +232,11 @@ export const ConfigSchema = v.object({
   ),
   RF_HA_DEDICATED_WORKER: onOff(
     false,
-    "Has no effect in this version. `1` requests a separate thread for consensus, but consensus, replication and HTTP always share one thread, and only disk work has threads of its own. With `1` the node logs a warning at start.",
+    "Has no effect in this version. `1` requests a separate thread for consensus, but consensus and replication always run on the main thread. `RF_HTTP_THREADS` can move HTTP to other threads. With `1` the node logs a warning at start.",
   ),
   RF_HA_TLS: onOff(
     false,
-    "`1` turns on mutual TLS between nodes. It requires the three paths below. Without TLS, nodes authenticate each other with `RF_HA_SECRET`, and their traffic is not encrypted.",
+    "`1` turns on mutual TLS between nodes. It requires `RF_HA_TLS_CA`, `RF_HA_TLS_CERT` and `RF_HA_TLS_KEY`. Without TLS, nodes authenticate each other with `RF_HA_SECRET`, and their traffic is not encrypted.",
   ),
   RF_HA_TLS_CA: optionalPath(
     "Certificate of the authority (CA) that signed the certificates of all nodes, PEM.",
@@ -239,7 +244,7 @@ export const ConfigSchema = v.object({
   RF_HA_TLS_CERT: optionalPath(
     "This node's certificate, PEM. Its common name or one of its DNS names must be the node id.",
   ),
-  RF_HA_TLS_KEY: optionalPath("Private key of that certificate, PEM, without a passphrase."),
+  RF_HA_TLS_KEY: optionalPath("Private key for `RF_HA_TLS_CERT`, PEM, without a passphrase."),
   RF_HA_HEARTBEAT_MS: wholeNumber(
     50,
     10,

@@ -1,5 +1,5 @@
-// The HTTP server of a node. It is created in two steps, because the broker needs its sink before the server can get the
-// broker.
+// The HTTP server of a node. It is set up in two steps: the broker needs the server's callbacks for write outcomes
+// (`ProduceSink`) before the server can be given the broker.
 
 import type { BrokerApi } from "../broker/mod.ts";
 import { type Config, limits, type Token } from "../config/mod.ts";
@@ -29,9 +29,9 @@ import { WriteDeadlines } from "./write-deadlines.ts";
 /** The broker and the metrics that the HTTP server serves. */
 export interface HttpBackend {
   readonly broker: BrokerApi;
-  /** The text of `/metrics`. */
+  /** Renders the Prometheus text of `/metrics`. */
   readonly metricsText: () => Promise<string>;
-  /** The text of `/metrics_ha`. */
+  /** Renders the Prometheus text of `/metrics_ha`, the cluster's metrics. */
   readonly haMetricsText: () => Promise<string>;
 }
 
@@ -57,9 +57,9 @@ export class HttpServer {
   readonly #errors: ErrorReplies;
   readonly #forwarder: Forwarder | undefined;
   readonly #waiters: Waiters;
-  /** The HTTP threads, which start when enough writes wait. Undefined: this thread always serves HTTP itself. */
+  /** The HTTP threads, which start when enough writes wait. Undefined: the main thread always serves HTTP itself. */
   readonly #threads: HttpThreads | undefined;
-  /** Set from the moment when the HTTP threads start. Resolves when they serve all new connections. */
+  /** Set once the HTTP threads begin to start. Resolves when they have taken over all new connections from the main thread. */
   #takeover: Promise<void> | undefined;
   readonly #deadlines: WriteDeadlines;
   readonly #lifecycle = new Lifecycle();
@@ -72,13 +72,13 @@ export class HttpServer {
   #app: App | undefined;
   #server: Bun.Server<unknown> | undefined;
   /**
-   * Servers with a certificate that has since been renewed. They still have connections. The newest of them keeps its
-   * socket open until it is stopped.
+   * Old HTTP servers whose certificate has since been renewed, but that still have connections. The newest of these
+   * servers keeps its listening socket open until it is stopped.
    */
   readonly #former = new Set<Bun.Server<unknown>>();
   readonly #queries: QueryProcesses;
   #services: Writable<HttpServices> | undefined;
-  /** The newest certificate. Undefined: the one in the files of the configuration. */
+  /** The renewed TLS certificate. Undefined: the server uses the certificate files of the configuration. */
   #tls: ServedTls | undefined;
   #authority: Authority;
 
@@ -86,7 +86,7 @@ export class HttpServer {
     readonly config: Config;
     readonly logger: Logger;
     readonly version: string;
-    /** The command line of this program, which also runs queries. */
+    /** The command line that starts this program. Query processes are started with it. */
     readonly program: readonly string[];
     /** Finds the socket that listens on a port. Without it, connections are neither counted nor limited. */
     readonly findListener?: (port: number) => ListenerPort | undefined;
@@ -149,7 +149,7 @@ export class HttpServer {
   get probe() {
     const [stats, replyMemory, threads] = [this.#stats, this.#replyMemory, this.#threads];
     return {
-      /** Number of open connections, accurate to a few dozen. */
+      /** Number of open client connections, accurate to a few dozen. */
       connections: this.#connections?.connections ?? 0,
       /** Number of running HTTP threads. */
       threads: threads?.size ?? 0,
@@ -167,17 +167,17 @@ export class HttpServer {
       inflightBytes: this.#admission.bytes + (threads?.bytesInFlight ?? 0),
       /** Bytes of replies that clients have not read yet. */
       replyBytes: replyMemory.bytes,
-      /** Number of readers that were disconnected to free memory for the replies of others. */
+      /** Number of slow clients that were disconnected to free memory for the replies to other clients. */
       readersCutOff: replyMemory.cutOff,
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: this.#forwarder?.counts,
-      /** Traffic of a topic through this node. */
+      /** Returns the records and bytes that were written to and read from a topic through this node. */
       traffic: (topicId: number): Readonly<TopicTraffic> => stats.traffic(topicId),
     };
   }
 
   /**
-   * Starts listening.
+   * Starts listening for HTTP requests.
    * @returns the address, with the actual port when the configured port is 0.
    * @throws FatalError `address_in_use` or `invalid_configuration` when it cannot listen.
    */
@@ -228,7 +228,7 @@ export class HttpServer {
     return { port, url: server.url.href.replace(/\/$/, "") };
   }
 
-  /** Lets the HTTP threads serve all new connections, and asks the clients of this thread to reconnect. */
+  /** Starts the HTTP threads, lets them serve all new connections, and asks the clients of the main thread to reconnect. */
   #startThreads(): Promise<void> {
     if (this.#threads !== undefined && !this.#lifecycle.isStopping)
       this.#takeover ??= this.#handOver(this.#threads);
@@ -254,7 +254,7 @@ export class HttpServer {
     const sendContinue = (address: string, port: number) => listener.sendContinue(address, port);
     const place = { port: server.port, isShared: true, tls: this.#tls };
     await threads.start({ services, answer, sendContinue }, place, (error) => {
-      // The process cannot serve without one of its threads.
+      // An HTTP thread has died. The node cannot serve without it, so stop the process.
       if (!this.#lifecycle.isStopping) throw error;
     });
     this.#logger.info("http_threads_started", { threads: threads.size });
@@ -262,7 +262,7 @@ export class HttpServer {
     if (listener.preferNew()) this.#moveClients(server, app);
   }
 
-  /** Asks the clients of a server to reconnect to its successor. The server stops when they had time to do so. */
+  /** Asks the clients of an old HTTP server to reconnect to its successor. The old server stops when they have had time to do so. */
   #moveClients(server: Bun.Server<unknown>, app: App): void {
     this.#former.add(server);
     sendOn(server, app);
@@ -279,16 +279,16 @@ export class HttpServer {
     this.#look.unref();
   }
 
-  /** Switches the routes to another broker and its metrics. The previous broker held no data. */
+  /** Switches the HTTP routes to another broker and its metrics. The previous broker held no data. */
   serve(backend: HttpBackend): void {
     const services = this.#services;
-    assert(services !== undefined, "The server is already listening");
+    assert(services !== undefined, "The server is not listening yet");
     services.broker = backend.broker;
     services.metricsText = backend.metricsText;
     services.haMetricsText = backend.haMetricsText;
   }
 
-  /** Replaces all valid tokens. */
+  /** Replaces the bearer tokens that the HTTP server accepts. */
   useTokens(tokens: readonly Token[]): void {
     this.#authority = new Authority(tokens, this.#authority);
     if (this.#services !== undefined) this.#services.authority = this.#authority;
@@ -309,7 +309,7 @@ export class HttpServer {
     ];
     if (this.#takeover !== undefined && this.#threads !== undefined)
       return this.#renewThreads(this.#takeover, this.#threads, tls);
-    // The server is not listening yet, or was stopped.
+    // The HTTP server is not listening yet, or was stopped.
     if (app === undefined || services === undefined || server?.port === undefined) return true;
     if (listener === undefined) return false;
     this.#letGo();
@@ -352,7 +352,7 @@ export class HttpServer {
     for (const server of this.#former) server.stop(false).then(() => this.#former.delete(server));
   }
 
-  /** Stops accepting connections, waits a limited time for requests in flight, then closes everything. */
+  /** Stops the HTTP server: accepts no more connections, waits a limited time for requests in flight, then closes all connections. */
   async stop(): Promise<void> {
     const servers = [...new Set([this.#server, ...this.#former])].filter(
       (server) => server !== undefined,

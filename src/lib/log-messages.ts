@@ -1,6 +1,6 @@
 // Explains each log event in one sentence, for operators who do not know the names of the events.
 
-/** The `message` of a log line by its event, unless the caller passes a more specific one. Values go into other fields. */
+/** The default `message` of a log line, by event name. A caller can pass a more specific message. Values go into other fields. */
 export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   backup_cut_off: "Aborted a backup because its client stopped reading",
   backup_ended_early: "A backup ended before all its data was sent",
@@ -36,7 +36,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   groups_expired: "Deleted the committed offsets of idle consumer groups",
   http_threads_started: "Started the HTTP threads",
   index_rebuilt: "The index of a log file is unusable: rebuilding it",
-  invalid_configuration: "A setting has an invalid value",
+  invalid_configuration: "A configuration setting has an invalid value",
   joining_cluster: "Joining an existing cluster",
   leadership_offered: "Transferring leadership to another node",
   listening: "Listening for HTTP requests",

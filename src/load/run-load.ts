@@ -11,6 +11,8 @@ import type { Work } from "./work.ts";
 
 const DRAIN_MS_MAX = 2000;
 const DRAIN_POLL_MS = 5;
+/** Milliseconds by which a measurement is extended at most, while the server has not answered any request. */
+const STALL_MS_MAX = 10_000;
 const WATCH_MS = 250;
 
 /** The options of a load test: the server, the workload, the connections and the duration. */
@@ -114,6 +116,10 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
     const before = measure(serverPids);
     tally.open(before.at, dueUntil);
     await watched(options, tally, { from: before.at, until: dueUntil });
+    // A server that stalls for the whole period would leave nothing to report: measure until the stall ends.
+    const isSilent = (): boolean => tally.replies + tally.records + tally.errors === 0;
+    while (isSilent() && performance.now() < dueUntil + STALL_MS_MAX)
+      await Bun.sleep(DRAIN_POLL_MS);
     const after = measure(serverPids);
     tally.close(after.at);
     const due = ((ratePerSecond ?? 0) * (dueUntil - startedAt)) / 1000;

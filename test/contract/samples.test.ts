@@ -117,7 +117,7 @@ async function check(samples: readonly Sample[]): Promise<readonly string[]> {
       expect({ script, replies: valuesOf(printed) }).toEqual({ script, replies: valuesOf(json) });
     // A documentation page may show on purpose how a command fails.
     if (!json?.includes('"ok":false')) {
-      expect({ script, status }).toEqual({ script, status: 0 });
+      expect(status, `${script}\n${printed}`).toBe(0);
       expect(printed).not.toContain('"ok":false');
     }
     if (text !== undefined && followed !== "") {

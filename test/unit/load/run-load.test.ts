@@ -26,12 +26,12 @@ function serve(fetch: (request: Request) => Response | Promise<Response>) {
   return { url: `http://127.0.0.1:${server.port}`, [Symbol.asyncDispose]: () => server.stop(true) };
 }
 
-/** Runs the load generator. If a busy machine completes too few requests, runs it again for longer. */
+/** Runs the load generator. Runs it again for longer while `isEnough` is false, as it can be on a busy machine. */
 async function load(
   url: string,
   work: Work,
   { durationMs = 60, ...rest }: Partial<LoadOptions> = {},
-  isEnough = ({ replies, records, errors }: LoadResult) => replies + records + errors > 0,
+  isEnough = (_result: LoadResult): boolean => true,
 ): ReturnType<typeof runLoad> {
   const options = { url, work, connections: 3, warmupMs: 10, protocol: "http1" as const, ...rest };
   const result = await runLoad({ ...options, durationMs });
@@ -160,6 +160,15 @@ test("runLoad() reconnects when the server closes a connection, and counts only 
 
   expect(result.errors).toBe(0);
   expect(requests).toBeGreaterThan(6);
+});
+
+test("runLoad() reports a stall that is longer than the measurement period", async () => {
+  await using server = serve(() => Bun.sleep(300).then(() => new Response("late")));
+
+  const result = await load(server.url, produceWork(target, 8), { durationMs: 20 });
+
+  expect(result.records).toBeGreaterThan(0);
+  expect(result.latency.max).toBeGreaterThan(250);
 });
 
 test("runLoad() rejects if no server listens", async () => {

@@ -34,7 +34,7 @@ export class Producer {
     }
     if (topic.mode === "rocket") {
       const partition =
-        request.partition >= 0 ? request.partition : this.#spread(topic, request.key);
+        request.partition >= 0 ? request.partition : nextPartition(topic, request.key);
       return this.#rocket.produce(waiter, topic, partition, request);
     }
     // Check the idempotency key before any check that may refuse the request: a retry gets the original answer, even on a full disk.
@@ -46,7 +46,8 @@ export class Producer {
     const full = replica.gate.diskRefusal;
     if (full !== undefined) return full;
 
-    const partition = request.partition >= 0 ? request.partition : this.#spread(topic, request.key);
+    const partition =
+      request.partition >= 0 ? request.partition : nextPartition(topic, request.key);
     const baseOffset = topic.reservedOffset[partition] ?? 0;
     if (request.expectedOffset >= 0 && request.expectedOffset !== baseOffset) {
       this.#keys.refuseLater(
@@ -79,14 +80,6 @@ export class Producer {
     );
     replica.writes.wantSubmit();
     return undefined;
-  }
-
-  /** Chooses a partition for a record or batch: by its key, or round-robin when it has no key. */
-  #spread(topic: Topic, key: Uint8Array | undefined): number {
-    if (key !== undefined) return choosePartition(key, topic.partitions);
-    const partition = topic.rotation;
-    topic.rotation = (partition + 1) % topic.partitions;
-    return partition;
   }
 
   /**
@@ -123,4 +116,12 @@ export class Producer {
   drop(): void {
     this.#keys.drop();
   }
+}
+
+/** Chooses the partition of a topic for a record or batch: by its key, or round-robin when it has no key. */
+export function nextPartition(topic: Topic, key: Uint8Array | undefined): number {
+  if (key !== undefined) return choosePartition(key, topic.partitions);
+  const partition = topic.rotation;
+  topic.rotation = (partition + 1) % topic.partitions;
+  return partition;
 }

@@ -16,17 +16,11 @@ import type {
   TransactionRecord,
 } from "../model/transaction.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
-import {
-  choosePartition,
-  isLabel,
-  LABEL_RULE,
-  noSuchPartition,
-  noSuchTopic,
-  type Topic,
-} from "../topics/mod.ts";
+import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
 import { GroupCommits } from "./group-commits.ts";
 import { Idempotency, rememberedBytes, TRANSACTION_SCOPE } from "./idempotency.ts";
 import { casMismatch, type KeyValues } from "./key-values.ts";
+import { nextPartition } from "./produce.ts";
 import type { HeldInQueue, Queues } from "./queues/queues.ts";
 
 /** Maximum bytes per operation of a transaction in the outcome that is stored with its idempotency key. */
@@ -207,7 +201,7 @@ export class Transactions {
         const message = `Topic ${topic.name} is kept in memory only: a transaction cannot write to it`;
         return fail({ refusal: refuse("invalid_parameter", message), at });
       }
-      const partition = record.partition >= 0 ? record.partition : spread(topic, record.key);
+      const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
       const name = `${topic.id} ${partition}`;
       const offset = next.get(name) ?? topic.reservedOffset[partition] ?? 0;
       next.set(name, offset + 1);
@@ -309,14 +303,6 @@ export class Transactions {
   drop(): void {
     this.#keys.drop();
   }
-}
-
-/** Chooses a partition by the record's key, or round-robin when the record has no key. */
-function spread(topic: Topic, key: Uint8Array | undefined): number {
-  if (key !== undefined) return choosePartition(key, topic.partitions);
-  const partition = topic.rotation;
-  topic.rotation = (partition + 1) % topic.partitions;
-  return partition;
 }
 
 /**

@@ -276,7 +276,7 @@ function handleSignals(config: Config, logger: Logger) {
       logger.info("stopped", { signal });
       process.exit(EXIT_CODES.ok);
     },
-    /** Reloads certificates and tokens. */
+    /** Reloads the node's TLS certificates and bearer tokens. */
     renew: (): void => undefined,
   };
   for (const signal of ["SIGTERM", "SIGINT"] as const)

@@ -12,7 +12,7 @@ export class Fingerprint {
   low = 0;
   high = 0;
 
-  /** Starts a new fingerprint. */
+  /** Resets the hash function, to compute the fingerprint of other data. */
   reset(): this {
     this.low = 0x9e_37_79_b9;
     this.high = 0x85_eb_ca_6b;
@@ -57,7 +57,7 @@ export class PrintSum {
     this.#high = (this.#high - Math.imul(print.high, 0x9e_37_79_b1)) >>> 0;
   }
 
-  /** Adds all fingerprints of another sum to this sum. */
+  /** Merges another sum of hashes (fingerprints) into this sum. */
   addAll(other: PrintSum): void {
     this.#low = (this.#low + other.#low) >>> 0;
     this.#high = (this.#high + other.#high) >>> 0;

@@ -102,7 +102,7 @@ function parse(text: string): Decimal | undefined {
  * Undefined when the number is too large for a double or has too many digits.
  */
 export function exactNumber(source: string): Numeric | undefined {
-  // Adding 0 turns -0 into 0.
+  // Adding 0 turns a parsed floating-point -0 into 0.
   const double = Number(source) + 0;
   if (source.length <= DOUBLE_CHARS && !/e/i.test(source)) return double;
   if (source.length > NUMBER_CHARS_MAX) return undefined;

@@ -88,7 +88,7 @@ export class OrderedAddresses {
     block.count += 1;
   }
 
-  /** Replaces the address that the last `find` in the sorted list has returned. */
+  /** Replaces a memory address in the sorted address list. The preceding call of `find` must have returned that address. */
   replace(address: number, by: number): void {
     assert(this.#here() === address, "Only the address that was just found may be replaced");
     const block = this.#blocks[this.#block] as Block;

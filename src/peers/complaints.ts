@@ -6,7 +6,7 @@ const QUIET_MS = 60_000;
 /** Maximum number of different warnings whose repetitions are counted; the oldest is dropped first. */
 const KEYS_MAX = 256;
 
-/** Logs warnings, each kind at most once a minute. */
+/** Logs warnings about peer connections, each kind at most once a minute. */
 export class Complaints {
   readonly #logger: Logger;
   readonly #said = new Map<string, { readonly ms: number; suppressed: number }>();

@@ -131,7 +131,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   positionSaveMs: 10_000,
   positionTellMs: 1000,
   handOversMax: 3,
-  // A member with a full disk reports that every second.
+  // A cluster member whose disk is full tells its peers so every second.
   fullMs: 5000,
   caughtUpEntriesMax: 1000,
   formingAskMs: 200,

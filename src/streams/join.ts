@@ -45,7 +45,7 @@ export interface JoinSpec {
   readonly missing_as: "null" | "empty";
 }
 
-/** One side of a join. */
+/** Names the left or the right input of a join. */
 export type SideName = "left" | "right";
 
 interface SidePlan {

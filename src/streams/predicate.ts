@@ -7,7 +7,7 @@ import { compare, equals, isNumber, markOf, numberBeside, type Value } from "./c
 import { type CompilePath, compilePath, invalid } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 
-/** The operators of filter conditions. */
+/** The comparison operators that a query's filter conditions can use. */
 export const OPERATORS = [
   "eq",
   "ne",

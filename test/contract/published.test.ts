@@ -9,7 +9,7 @@ import { shuffled } from "../support/shuffled.ts";
 
 /** What the API examples run so far have changed on the node, which determines the expected replies of later examples. */
 interface Done {
-  /** Number of records that were ever in partition 0, by topic. */
+  /** For each topic, the number of records that the API examples have written to partition 0. */
   readonly records: Map<string, number>;
   /** First readable offset, by topic. */
   readonly floors: Map<string, number>;

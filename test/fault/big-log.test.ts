@@ -20,7 +20,7 @@ const BATCHES_AT_ONCE = 4;
 setDefaultTimeout(300_000);
 const BIG_MS_MAX = 1_800_000;
 
-/** Reads a single record. */
+/** Reads the record at one offset from a node. */
 async function readOne(url: string, offset: number): Promise<string> {
   const reply = await call(url, `/broker/consume/${TOPIC}/g/0?offset=${offset}&limit=1`);
   const { messages } = (await reply.json()) as {

@@ -69,7 +69,7 @@ test("a follower repairs a damaged sealed segment from a peer while it runs", as
   follower.start();
   await cluster.ready();
 
-  // Only reads of the damaged records fail.
+  // Reads of the damaged records fail; all other reads must still work.
   const path = `/broker/consume/${TOPIC}/g/0?offset=0&limit=10`;
   await cluster.until("the damaged records are read", async () => {
     const reply = await send(follower, "GET", path);

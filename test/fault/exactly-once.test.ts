@@ -11,7 +11,7 @@ import { call, createTopic } from "../support/process/node-client.ts";
 
 const { INPUTS = "150", KILLS = "4", TXN_SEED = "1" } = process.env;
 const SCRIPT = join(import.meta.dir, "../../docs/examples/exactly-once.sh");
-/** Longest time between two kills. */
+/** Longest time between two kills of a process in this test. */
 const LIFETIME_MS_MAX = 400;
 const BOUND_MS = 300_000;
 setDefaultTimeout(BOUND_MS + 60_000);

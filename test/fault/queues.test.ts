@@ -48,7 +48,7 @@ class Caller {
     }
   }
 
-  /** Repeats a request until it succeeds. */
+  /** Repeats an HTTP request to the node until it succeeds. */
   async must(path: string, body: object, method = "POST"): Promise<Reply["json"]> {
     for (;;) {
       const reply = await this.try(path, body, method);

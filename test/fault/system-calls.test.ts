@@ -19,7 +19,7 @@ const STRAY_CALLS_MAX = 4;
 
 const hasUring = await hasRing();
 
-/** Sends writes over several connections. */
+/** Sends produce requests to a node over several connections. */
 async function write(url: string, connections: number, writes: number): Promise<void> {
   const random = new Prng(5);
   let left = writes;

@@ -108,7 +108,7 @@ export class Shadow {
   /** The smallest TTL and the smallest maximum number of idempotency keys with which the simulated node is ever started. */
   ttlMsMin = Number.MAX_SAFE_INTEGER;
   keysMaxMin = Number.MAX_SAFE_INTEGER;
-  /** Whether retention may have deleted records. */
+  /** Whether retention may have deleted records of this simulated topic. */
   mayRetain = false;
   /** Whether the simulated wall clock may have jumped at a restart of the node. */
   clockJumps = false;

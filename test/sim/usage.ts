@@ -209,13 +209,13 @@ class Usage {
     });
     switch (workload) {
       case "locks": {
-        // Take and release a lock with a new name.
+        // Lock workload: take and release a lock with a new name.
         const key = `job-${this.#number++}`;
         this.#change([put("app", key)]);
         return [{ namespace: "app", key, value: undefined, ttlMs: 0 }];
       }
       case "sessions":
-        // Renew sessions shortly before or after they expire.
+        // Session workload: renew sessions shortly before or after they expire.
         return [
           put("app", `s${this.#prng.below(6)}`, `${this.#number++}`, 1 + this.#prng.below(60)),
         ];

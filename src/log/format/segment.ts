@@ -283,7 +283,7 @@ export interface ChainEnd {
 /** The start of the checksum chain: the predecessor of the first log entry. */
 export const CHAIN_START: ChainEnd = { index: 0, term: 0, checksum: 0, timestampMs: 0 };
 
-/** The end of the log's checksum chain when the given entry is the last one. */
+/** Returns the index, term, checksum and time with which a log ends if the given entry is its last. */
 export const chainOf = ({ index, term, checksum, timestampMs }: EntryHeader): ChainEnd => ({
   index,
   term,

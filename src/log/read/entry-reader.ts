@@ -138,7 +138,7 @@ export class EntryReader {
   /** Adds log entries from the in-memory tail of the log to the result `span`, and advances `place` past them. */
   #walkMemory(span: EntrySpan, place: Place, lastIndex: number, bytesMax: number): void {
     while (span.lastIndex < lastIndex && span.bytes < bytesMax) {
-      // Segments without entries are skipped.
+      // Skip log segments that contain no entries.
       while (place.position >= place.segment.position) {
         const next = this.#segments.after(place.segment);
         if (next === undefined) return;

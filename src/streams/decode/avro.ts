@@ -14,7 +14,7 @@ import { schemaOf, unframe } from "./confluent.ts";
 import { DecodeError, type Decoder } from "./decoder.ts";
 import { readSchema } from "./quoted-schema.ts";
 
-/** The encodings of Avro records. */
+/** The supported wire encodings of Avro records. */
 export type AvroEncoding = "binary" | "json" | "single_object" | "ocf" | "confluent";
 
 /** The parameters of an Avro decoder. */

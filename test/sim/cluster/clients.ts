@@ -542,7 +542,7 @@ export class Clients {
           readonly startOffset: number;
         }): void => {
           const records = recordsOf(found.slices, offset);
-          // The records may have been deleted during the read.
+          // Retention may have deleted the requested records while the simulated client was reading them.
           const isGone = offset < found.startOffset || broker.topic(topic.name)?.id !== topic.id;
           claim(
             records.length > 0 || isGone,

@@ -4,7 +4,7 @@
 import { Prng } from "../../../src/lib/prng.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
-/** A parser under test. */
+/** A parser that the fuzzer feeds with random and damaged input. */
 export interface ParserTarget {
   readonly name: string;
   /** Valid inputs of the parser, which the fuzzer mutates. */

@@ -40,7 +40,7 @@ interface KeyOptions {
 export class ClusterKeys {
   readonly #options: KeyOptions;
   readonly #history: Operation[] = [];
-  /** The last known version of each key. */
+  /** The last compare-and-set version that the test clients have seen of each key. */
   readonly #seen = new Map<string, number>();
   readonly #states = new Map<string, Map<number, string | undefined>>();
   #requests = 0;

@@ -21,7 +21,7 @@ type Send = (
 
 /** Writes to the in-memory topic alongside the other clients, and checks that no offset is assigned twice. */
 export class ClusterRocket {
-  /** A description of each offset that was assigned twice. */
+  /** One error message for each offset that the cluster assigned to two records. */
   readonly faults: string[] = [];
   given = 0;
   readonly #seen = Array.from({ length: PARTITIONS }, () => new Set<number>());

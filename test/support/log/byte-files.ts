@@ -25,7 +25,7 @@ export class ByteFiles implements Files {
     return new ByteFiles([...this.#files, [name, bytes]]);
   }
 
-  /** Returns the bytes of a file. */
+  /** Returns the bytes of a file in the in-memory directory. */
   bytesOf(name: string): Uint8Array {
     const bytes = this.#files.get(name);
     if (bytes === undefined) throw new FileError("not_found", `Cannot find ${name}`);

@@ -64,7 +64,7 @@ export async function createTopic(url: string, name: string, partitions: number)
   expect(reply.status, await reply.text()).toBe(200);
 }
 
-/** Produces one record. */
+/** Sends a produce request with one record to a node. */
 export const produce = (
   url: string,
   target: WriteTarget,

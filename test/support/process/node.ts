@@ -64,7 +64,7 @@ export interface NodeProcess extends AsyncDisposable {
   readonly line: (event: string) => Promise<LogLine>;
 }
 
-/** A node that serves requests. */
+/** A started node process that is ready to serve requests. */
 export interface RunningNode extends NodeProcess {
   readonly url: string;
   /** Milliseconds from the start of the node's process until `/ready` succeeded. */

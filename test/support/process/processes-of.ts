@@ -14,6 +14,6 @@ function wordsOf(pid: string): readonly string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
   } catch {
-    return []; // The process has exited since /proc was listed.
+    return []; // The process has exited since the test listed the directory /proc.
   }
 }

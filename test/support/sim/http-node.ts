@@ -21,7 +21,7 @@ export interface HttpNode extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** Small segments, so that nodes start quickly. */
+/** Small log segments, so that test nodes start quickly. */
 const LOG_LIMITS = { segmentBytes: 8 << 20, slabBytes: 4 << 20, tailBytes: 1 << 20 };
 
 /** Makes a node refuse writes like a follower. Without a URL, the node accepts writes again. */

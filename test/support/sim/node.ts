@@ -87,7 +87,7 @@ export class SimNode {
   readonly clock: TestClock;
   readonly replica: Replica;
   readonly broker: Broker;
-  /** Outcomes of writes, by request id (`waiter`). */
+  /** Outcomes of the simulated node's writes, by request id (`waiter`). */
   readonly outcomes = new Map<number, ProduceOutcome>();
   isTurnRequested = false;
   /** Called after each step of the simulated node in `until`: an event loop pass, a disk operation or a timer tick. */

@@ -18,7 +18,7 @@ const rocketTopic = (node: SimNode, name: string, partitions = 1, rules = {}): n
     node.broker.createTopic({ name, partitions, mode: "rocket", ttlMs: 0, maxBytes: 0, ...rules }),
   ).topicId;
 
-/** A batch of `count` records of one byte. */
+/** Builds a produce batch of `count` records with one byte each. */
 const batch = (count: number) => {
   const ranges = new Int32Array(2 * count);
   for (let i = 0; i < count; i++) ranges.set([0, 1], 2 * i);

@@ -67,7 +67,7 @@ test("the result is the same without manifest, state and indexes", () => {
   expect(found(node)).toEqual({ records: expected, damaged: 0 });
 });
 
-/** The first position of a text in each file that contains it. */
+/** Finds the files of a data directory that contain a text, with the text's first position in each. */
 const placesOf = (files: Files, text: string): readonly { name: string; at: number }[] =>
   files.list().flatMap((name) => {
     const bytes = Buffer.alloc(files.size(name) ?? 0);

@@ -169,7 +169,7 @@ test.each([1, 5, 9])(
 
     expect(late.hasSaid("files_installed")).toBe(true);
     expectWhole(cluster, topic);
-    // The files of the interrupted re-sync are deleted.
+    // The follower must have deleted the files of its interrupted re-sync.
     expect(late.disk.files.list().length).toBeLessThan(60);
   },
 );

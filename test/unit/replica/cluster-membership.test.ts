@@ -72,7 +72,7 @@ test("an added node receives entries but does not vote; a promoted node votes", 
 
   for (const { replica } of cluster.nodes)
     expect(replica.membership).toMatchObject({ voters: ["n1", "n2", "n3", "n4"], learners: [] });
-  // Three of four voters are a majority.
+  // With four voters, a quorum needs three of them.
   const [, , third] = [...cluster.followers()];
   third?.kill();
   cluster.produce(topic, "y");

@@ -16,7 +16,7 @@ const rocketTopic = (cluster: SimCluster, name: string): number =>
       .broker.createTopic({ name, partitions: 1, mode: "rocket", ttlMs: 0, maxBytes: 0 }),
   ).topicId;
 
-/** A batch of records of one byte. */
+/** Builds a produce batch of records with one byte each. */
 const batch = (count: number) => {
   const ranges = new Int32Array(2 * count);
   for (let i = 0; i < count; i++) ranges.set([0, 1], 2 * i);

@@ -20,7 +20,7 @@ function reasonOf(act: () => void): string {
   }
 }
 
-/** The error that a function throws. */
+/** Calls a function and returns the error that it throws. */
 function errorOf(act: () => void): unknown {
   try {
     act();

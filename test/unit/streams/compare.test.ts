@@ -11,7 +11,7 @@ import {
 
 /** Test cases for comparing values: left value, right value, their order, and whether they are equal. */
 const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] = [
-  // Numbers are compared by value.
+  // A query compares two numbers by their value.
   [1, 2, -1, false],
   [2, 1, 1, false],
   [1, 1.0, 0, true],
@@ -36,7 +36,7 @@ const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] =
   [9007199254740993n, "9007199254740993", 0, true],
   [9_007_199_254_740_992, "9007199254740993", -1, false],
   [1, "1e999", undefined, false],
-  // Two texts are compared by code points.
+  // A query compares two texts by their code points.
   ["7", "7.0", -2, false],
   ["10", "9", -8, false],
   ["a", "b", -1, false],

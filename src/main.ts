@@ -63,7 +63,7 @@ const KEY_MEMORY_EXTRA_BYTES = 64 << 20;
 /** Milliseconds between two polls for messages from peers, while a new node joins or forms its cluster. */
 const FORMING_MS = 20;
 const SLAB_BYTES = 4 << 20;
-/** Size of a segment that start-up must create first, as for a new log: zeroed in milliseconds, and holds an ordinary write. */
+/** Size of a segment that startup must create, as for a new log: small enough to zero-fill in milliseconds, large enough for an ordinary write. */
 const START_SEGMENT_BYTES = 4 << 20;
 const TAIL_BYTES = 32 << 20;
 /** Milliseconds between two warnings about expiring certificates, and between two checks for renewed ones. */
@@ -88,7 +88,7 @@ const input = {
   stampOf: (path: string): string => {
     try {
       const stat = statSync(path);
-      // A pipe can be read only once: a second read would block for ever.
+      // Never report a pipe as changed, so that it is not reloaded: a pipe can be read only once, and a second read would block for ever.
       if (!stat.isFile()) return "";
       return `${stat.ino} ${stat.size} ${stat.mtimeMs} ${stat.ctimeMs}`;
     } catch {
@@ -363,7 +363,7 @@ async function stop(
   await node.live?.replica.transfers.handOverNow();
   await http.stop();
   node.stop();
-  // This wait has a limit: writes that find no space on a full disk were never acknowledged, and must not block shutdown.
+  // Wait for pending writes only up to a deadline: writes stuck on a full disk were never acknowledged, and must not block shutdown.
   const drainUntil = performance.now() + STOP_DRAIN_MS;
   while (!node.isIdle && performance.now() < drainUntil) await Bun.sleep(STOP_POLL_MS);
   trace.pause(true);

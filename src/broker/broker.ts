@@ -39,8 +39,9 @@ import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 export type TopicView = Readonly<Pick<Topic, "id" | "name" | "partitions" | "mode">>;
 
 /**
- * Key under which readers wait for a topic with this name to be created (see `WaitingReaders`). It is lower than all keys of
- * readers that wait for records. If two names have the same hash, the readers of both are woken, and look again.
+ * The key in `WaitingReaders` for readers that wait for a topic with this name to be created. It is lower than all keys
+ * for readers that wait for records. If two names have the same hash, the readers of both are woken and check again
+ * whether their topic exists.
  */
 const topicWaitKey = (name: string): number => -(2 ** 32) - hash32(encodeText(name));
 
@@ -149,9 +150,9 @@ export class Broker {
     const { appliedIndex, gate, isRemoved, raft, wasMember } = this.replica;
     if (gate.isStopping) return "stopping";
     if (isRemoved && wasMember) return "removed";
-    // A new node replays the log before it reaches the entry that adds it to the cluster.
+    // A new node does not count as a cluster member until it has replayed the log up to the entry that adds it.
     if (isRemoved) return appliedIndex === 0 ? "waits_to_be_added" : "replaying";
-    // Only a leader can re-sync this node. If a majority of the nodes has lost its data, no leader will ever be elected.
+    // This node has lost data, and only a leader can re-sync it. If a majority of the nodes has lost its data, no leader will ever be elected.
     if (raft.isFenced) return raft.leaderId === undefined ? "waits_for_majority" : "repairing";
     return raft.leaderId === undefined ? "no_leader" : "replaying";
   }
@@ -235,7 +236,7 @@ export class Broker {
     try {
       return this.#producer.produce(waiter, request);
     } catch (error) {
-      // The log entry being built may hold a part of the failed request, so that entry must never be written.
+      // Stop the node: the log entry being built may hold a part of the failed request, so that entry must never be written.
       throw new InvariantError("A produce request is accepted completely or refused", {
         cause: error,
       });
@@ -386,7 +387,7 @@ export class Broker {
     readonly maxRecords: number;
     /** Approximate limit for the bytes of record values in one read. A result may exceed it, and always has at least the first record. */
     readonly maxBytes: number;
-    /** Receives the records of other partitions that the read comes across in the log. Unused for rocket (in-memory) topics. */
+    /** Receives records of other partitions that lie in the log entries being read, which saves reading them again. Unused for in-memory topics. */
     readonly passed?: PassedRecords | undefined;
   }): RecordBatch | Promise<RecordBatch> {
     const { topicId, partition } = request;
@@ -511,7 +512,10 @@ export class Broker {
         priority,
         isVoter: voters.includes(nodeId),
         isLearner: learners.includes(nodeId),
-        /** The highest feature level that the cluster member supports; undefined while the member is not connected to this node. */
+        /**
+         * The highest feature level (set of log commands) that the cluster member supports; undefined while the member is
+         * not connected to this node.
+         */
         featureLevel: this.replica.settings.levelOf(nodeId),
         health: healthOf(this.replica, nodeId),
       })),

@@ -1,5 +1,5 @@
 // Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
-// that every refusal is based on committed data and every command states its outcome.
+// that every refusal is based on committed data and every logged command contains the already decided result.
 
 import { DamagedRecords } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
@@ -26,7 +26,7 @@ import {
 } from "../topics/mod.ts";
 import { settled, TOO_MANY } from "./settled.ts";
 
-/** Result of evaluating a request against applied state: an answer, or commands and the answer once they are applied. */
+/** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
 type Evaluated<T> =
   | { readonly answer: Result<T, Refusal> }
   | { readonly commands: readonly ControlCommand[]; readonly outcome: () => Result<T, Refusal> };
@@ -149,7 +149,7 @@ export class Controls {
     });
   }
 
-  /** Evaluates a request to create a topic that already exists. */
+  /** Decides the outcome of a request to create a topic that already exists. */
   #evaluateExisting(topic: Topic, request: TopicRequest): Evaluated<CreatedTopic> {
     const { state } = this.#replica;
     const differences = differencesOf(topic, request);
@@ -244,7 +244,7 @@ export class Controls {
     const below = topic.bytesBelow[partition] ?? 0;
     return bytesBetween(log, topic.id, partition, floor, startOffset).then((bytes) => {
       if (bytes !== undefined) return this.#raise(topic, partition, startOffset, below + bytes);
-      // While records are counted, only a deletion can remove them. Any other gap in the offsets is permanent, so a retry would never end.
+      // Some records to delete were not found in the log. Retry if a concurrent deletion removed them. Any other gap is permanent damage.
       if (state.byId(topic.id) === undefined || topic.startOffset[partition] !== floor)
         return this.#deleteBefore(request, isSettled);
       throw new DamagedRecords(

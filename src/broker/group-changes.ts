@@ -105,8 +105,8 @@ export class GroupChanges {
   }
 
   /**
-   * @param before Id of the topic that had the requested name when the offset commit arrived. Set only when the request is
-   *   evaluated a second time, after all log entries that were committed before the request are applied.
+   * @param before Set only on the second evaluation of an offset commit, after this node has applied all log entries
+   *   committed before the request. Holds the id that the topic had when the request arrived.
    */
   #commit(
     request: CommitRequest,
@@ -153,7 +153,7 @@ export class GroupChanges {
     return queue && wrongMode(group, "a work queue");
   }
 
-  /** Logs those offsets that are above the consumer group's committed offsets, then answers the commit request. */
+  /** Writes the requested offsets to the log where they exceed the consumer group's committed offsets, then answers the commit request. */
   #move<T>(
     topic: Topic,
     group: Uint8Array,

@@ -41,7 +41,8 @@ export class GroupCommits {
   }
 
   /**
-   * Returns a refusal if adding the consumer group to the given partitions would exceed the group limit; otherwise undefined. A topic may have
+   * Returns a refusal if adding the consumer group to the given partitions would exceed the group limit; otherwise
+   * undefined. All topics share the limit. A topic may have
    * at most as many groups as remain free under the limit, so that other topics can always add one.
    */
   refusal(topicId: number, group: Uint8Array, partitions: readonly number[]): Refusal | undefined {

@@ -51,7 +51,7 @@ export class GroupRounds {
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
 
-  /** Marks a consumer group as active because a consumer reads under its name. Logs that only a few times per idle timeout. */
+  /** Marks a consumer group as active because a consumer reads under its name. The activity is written to the log only a few times per idle timeout. */
   used(topicId: number, partition: number, group: Uint8Array): void {
     const replica = this.#replica;
     if (this.#idleHoursMax === 0 || !replica.isLeading) return;

@@ -13,7 +13,7 @@ const REMEMBERED_BYTES = 48;
 
 /** The first scope id of key-value namespaces. Each idempotency key belongs to a scope; a topic's scope is its id. */
 const NAMESPACE_SCOPES = 0x80_00_00_00;
-/** The scope id that the idempotency keys of all transactions share. */
+/** Idempotency keys are unique within a scope, such as a topic. This is the id of the scope that all transactions share. */
 export const TRANSACTION_SCOPE = 0xff_ff_ff_ff;
 /** The scope id under which the idempotency keys of a key-value namespace are stored. */
 export const namespaceScope = (namespaceId: number): number => NAMESPACE_SCOPES + namespaceId;
@@ -34,7 +34,7 @@ export class Idempotency {
   readonly #underWay: KeyWindow;
   readonly #found = newRemembered();
   readonly #outcome = newRemembered();
-  /** Index of the unapplied log entry in which `find` last found an idempotency key; 0 if that entry is applied. */
+  /** Log index of the entry that holds the idempotency key found last, if that entry is not applied yet; otherwise 0. */
   #foundIndex = 0;
 
   constructor(replica: Replica) {
@@ -66,7 +66,7 @@ export class Idempotency {
     return known.fingerprintLow === low && known.fingerprintHigh === high;
   }
 
-  /** Answers a retried request with the original outcome, which `find` has just returned. @param duplicate See `ProduceSink.produced`. */
+  /** Answers a retried request with the outcome that `find` has just returned for its idempotency key. @param duplicate See `ProduceSink.produced`. */
   repeat(waiter: number, known: Readonly<Remembered>, duplicate: number): void {
     const { callbacks, sink } = this.#replica;
     const { partition, firstOffset, count } = known;
@@ -99,7 +99,7 @@ export class Idempotency {
     return true;
   }
 
-  /** Writes an idempotency key and its request's outcome into the open log entry. `find` must not have found the key. */
+  /** Writes an idempotency key and its request's outcome into the log entry being built. `find` must have shown that the key is new. */
   remember(scope: number, key: Uint8Array, done: Done): void {
     const { batcher, openIndex } = this.#replica.writes;
     const outcome: Remembered = this.#outcome;

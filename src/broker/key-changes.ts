@@ -61,7 +61,7 @@ export class KeyChanges {
     const done = (entries: EntrySpan): KeyChangesFound => {
       const changes = this.#changesIn(entries, found.id);
       log.entries.release(entries);
-      // When the log was truncated during the read, the next call reads the same entries again.
+      // If the log was truncated during the read, the position does not move back: the next call reads from the same index again.
       return { changes, nextIndex: Math.max(from, entries.lastIndex + 1), firstIndex };
     };
     return span instanceof Promise ? span.then(done) : done(span);

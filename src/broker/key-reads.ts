@@ -21,7 +21,7 @@ export class KeyReads {
 
   /**
    * Returns a key-value entry, valid until the caller's next `await`. Returns a promise when this node is the leader and
-   * the key has expired, but the expiry is not logged yet. Call again when the promise resolves: the log then states that
+   * the key has expired, but the expiry is not logged yet. Call again when the promise resolves: by then the log shows either that
    * the key has expired, or that it got another value before.
    */
   read(

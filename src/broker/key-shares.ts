@@ -24,7 +24,7 @@ export class KeyShares {
     this.#tuning = tuning;
   }
 
-  /** Checks each idempotency key that is close to eviction once, and renews it if its topic has few keys. */
+  /** Checks each idempotency key that is close to eviction once. If its topic has few keys, logs the key again so that it is kept. */
   tick(): void {
     const replica = this.#replica;
     const tuning = this.#tuning;

@@ -57,7 +57,7 @@ export class KeyValues {
   readonly #namespaces = new Pending<number>();
   /** Sums the bytes that unapplied puts will add to the key-value store. */
   readonly #bytes = new Pending<undefined>();
-  /** Unapplied increases of each namespace's floor: the `cas` version from which its new keys continue. */
+  /** By namespace: unapplied raises of the lowest version (`cas`) from which new keys continue counting. */
   readonly #floors = new Pending<number>();
   #lastLookMs = Number.NEGATIVE_INFINITY;
 
@@ -87,7 +87,7 @@ export class KeyValues {
     if (full !== undefined) return full;
     const { current, isExpired } = this.look(request.namespace, key);
     if (expectedCas >= 0 && expectedCas !== current) {
-      // The refusal tells the client that the key has no value. Log the key's expiry, so that other nodes say the same afterwards.
+      // The compare-and-set refusal reports an expired key as missing. Log the expiry, so that no node returns the key's value afterwards.
       if (isExpired) this.expire(request.namespace, key);
       this.#keys.refuseLater(waiter, casMismatch(expectedCas, current));
       return undefined;
@@ -182,16 +182,18 @@ export class KeyValues {
   }
 
   /**
-   * The floor of a key-value namespace: the lowest `cas` version from which new keys continue. Includes unapplied log
-   * entries. The floor also holds for keys that unapplied entries delete, because it takes effect before their next
-   * change.
+   * The lowest version (`cas`) from which new keys of a namespace continue counting, including raises in unapplied log
+   * entries. It also applies to keys that unapplied entries delete, because it takes effect before their next change.
    */
   floorOf(namespace: string): number {
     const applied = this.#replica.kv.namespace(namespace)?.floor ?? 0;
     return Math.max(applied, this.#floors.get(namespace) ?? 0);
   }
 
-  /** Returns a key's `cas` version as a client sees it: 0 when the key has no value or has expired. Call `trim` first. */
+  /**
+   * Returns a key's version (`cas`) as clients see it: 0 if the key has no value or has expired. Call `trim` first to drop
+   * pending changes now applied.
+   */
   look(
     namespace: string,
     key: Uint8Array,
@@ -274,7 +276,7 @@ export class KeyValues {
   /** Upper bound of the bytes that a key-value put or deletion takes in a log entry. */
   bytesOf({ namespace, key, value }: KvStep): number {
     const made = COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + Buffer.byteLength(namespace);
-    // Count a deletion too: if the key has expired, its deletion is logged before the put.
+    // Include the size of a deletion: a put to an expired key is preceded in the log by the deletion of that key.
     const deleted = KV_DELETED_COMMAND_BYTES + key.length;
     return made + deleted + KV_PUT_COMMAND_BYTES + key.length + (value?.length ?? 0);
   }
@@ -346,7 +348,7 @@ export class KeyValues {
     const namespaceId = this.#idOf(namespace);
     if (namespaceId === undefined) return;
     batcher.open(KV_DELETED_COMMAND_BYTES + key.length);
-    // Read the log index only now: `open` may have closed a full log entry and started the next.
+    // Read the index of the log entry being built only after reserving space in it: if it was full, the reservation has started the next entry.
     const { openIndex } = this.#replica.writes;
     const cas = this.#view(namespace, key).cas + 1;
     const copy = key.slice();

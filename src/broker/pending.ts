@@ -9,7 +9,7 @@ export class Pending<Value> {
   #head = 0;
   #weight = 0;
 
-  /** Number of map keys that unapplied log entries change. */
+  /** Number of keys that have a change in a log entry that is not applied yet. */
   get size(): number {
     return this.#values.size;
   }

@@ -77,7 +77,7 @@ export class NodeProbe {
     return this.#broker.queues.statuses();
   }
 
-  /** The longest synchronous processing step (turn) of the replica since the last call, in milliseconds. */
+  /** The longest iteration of the replica's event loop since the last call, in milliseconds. */
   takeWorstTurnMs(): number {
     return this.#broker.replica.turns.takeWorst();
   }
@@ -181,7 +181,7 @@ export class NodeProbe {
   cluster() {
     const { replica } = this.#broker;
     const { raft, membership, transport } = replica.consensus;
-    // The leader sends nothing to a removed node, which therefore does not notice a new leader.
+    // A node that was removed from the cluster gets no more messages, so the leader that it knows may be out of date: report none.
     const leaderId = replica.isRemoved ? "" : (raft.leaderId ?? "");
     const isLearner = membership.learners.includes(raft.nodeId);
     return {

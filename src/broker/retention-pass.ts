@@ -14,11 +14,11 @@ type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 
 /** Caches each partition's oldest record batch (offset and time), so that retention can skip most partitions without a log read. */
 interface Oldest {
-  /** First offset of each partition's oldest record batch. The cached values are valid while this equals the start offset. */
+  /** First offset of each partition's oldest record batch. A partition's cache entry is valid while this equals the partition's start offset. */
   readonly offset: Float64Array;
   /** Append time of each partition's oldest record. */
   readonly appendedMs: Float64Array;
-  /** End offset of each partition whose oldest record batch was also its newest; -1 for other partitions. */
+  /** For each partition that had only one record batch when its oldest batch was cached, its end offset at that time; otherwise -1. */
   readonly endOffset: Float64Array;
 }
 
@@ -214,7 +214,8 @@ export class RetentionPass {
     const goOn = (): void => {
       pass.isWaiting = false;
     };
-    // The log reader reports read errors itself. Retention skips the unreadable segment and handles the other partitions.
+    // If the log read fails, retention skips the unreadable segment and continues with the other partitions. The log
+    // reader reports the error itself.
     step.then(goOn, () => {
       pass.walk.skipSegment();
       goOn();

@@ -162,7 +162,7 @@ export class Transactions {
       const { namespace, key, cas } = expectation;
       const { current, isExpired } = keyValues.look(namespace, key);
       if (cas === current) return undefined;
-      // The refusal tells the client that the key has no value. Log the key's expiry, so that other nodes say the same afterwards.
+      // The compare-and-set refusal reports an expired key as missing. Log the expiry, so that no node returns the key's value afterwards.
       if (isExpired) keyValues.expire(namespace, key);
       return casMismatch(cas, current);
     }
@@ -260,7 +260,8 @@ export class Transactions {
   }
 
   /**
-   * Refuses a transaction because of the current state, and names the operation that failed. An unknown topic is refused
+   * Refuses a transaction because of the current state, and names the operation that failed. The refusal waits for a
+   * quorum, except that an unknown topic is refused
    * at once: the caller checks again whether the topic exists.
    */
   #refuse(waiter: number, refusal: Refusal, part: PartName, at: number): Refusal | undefined {

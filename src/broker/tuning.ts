@@ -27,9 +27,9 @@ export interface BrokerTuning {
   // -- thresholds for protecting idempotency keys from eviction
   /** When the idempotency key table is full, its oldest 1 / `leavingKeysShare` counts as close to eviction. At least 4. */
   readonly leavingKeysShare: number;
-  /** Maximum number of idempotency keys close to eviction that one tick checks, which takes a millisecond. */
+  /** Maximum number of idempotency keys that the leader checks per timer tick for early eviction. Checking that many takes a millisecond. */
   readonly leavingKeysPerLookMax: number;
-  /** The cost of rewriting one idempotency key to the log, as a number of key checks. At least 1. */
+  /** How many key checks one rewrite of an idempotency key to the log counts as, in the work limit per timer tick. At least 1. */
   readonly looksPerRenewal: number;
 
   // -- thresholds of the scan of consumer groups
@@ -105,7 +105,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   retentionStepBytes: 512 << 10,
   floorsPerEntryMax: 1000,
 
-  // At 300,000 records a second, the leader reserves one block of offsets every 0.2 s.
+  // At 300,000 records a second, the leader reserves one block of offsets for an in-memory partition every 0.2 s.
   rocketBlockOffsets: 65_536,
   rocketWaitingMax: 10_000,
   rocketPageBytesMin: 4 << 10,

@@ -91,5 +91,5 @@ export const WAITING_BROKER = {
   transferLeadership: refused,
 };
 
-/** The broker methods that the HTTP API may call: only those that `WAITING_BROKER` implements, too. */
+/** The broker methods that the HTTP API may call: only those that the stand-in broker used during startup (`WAITING_BROKER`) implements, too. */
 export type BrokerApi = Pick<Broker, keyof typeof WAITING_BROKER>;

@@ -131,7 +131,7 @@ async function fillFor(url: string, values: Settings, voice: Voice): Promise<voi
   voice.progress("");
 }
 
-/** The start offset of a `tail` benchmark: the records that were just written, because retention may delete older ones meanwhile. */
+/** The offset at which a `tail` benchmark starts reading: the first record written for this run. Retention may delete older records meanwhile. */
 async function firstOffset(url: string, values: Settings): Promise<number> {
   const { mode, token, ca } = values;
   if (mode !== "tail") return 0;

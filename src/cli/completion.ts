@@ -19,7 +19,7 @@ export function completionOf(shell: Shell): string {
 const NAMES = COMMAND_LIST.map(([name]) => name);
 const valueOptionsOf = (name: CommandName): [string, Option][] =>
   Object.entries(allOptionsOf(name)).filter(([, { value }]) => value !== undefined);
-/** The values that shell completion suggests for an argument. Adds the command names: the command table cannot list its own keys. */
+/** The values that shell completion suggests for an argument. Command names are supplied here, because the table of commands cannot refer to itself. */
 const choicesOf = ({ name, choices }: Argument): readonly string[] | undefined =>
   name === "command" ? NAMES : choices;
 

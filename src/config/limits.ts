@@ -152,7 +152,7 @@ export const QUERY_BODY_BYTES_MAX = 1_048_576;
 export const SQL_CHARS_MAX = 1_000_000;
 /** Bytes of record values that a query's child process gets at once: larger chunks do not fit into the buffer of a socket. */
 export const QUERY_CHUNK_BYTES = 131_072;
-/** Size in bytes at which a chunk for a query process stops taking records of partitions other than the requested one. */
+/** A reply to a query process includes records of other partitions that the log read came across, until it has this many bytes. */
 export const QUERY_PASSED_BYTES = 524_288;
 /** Milliseconds between two checks of the memory usage of query processes. */
 export const QUERY_LOOK_MS = 100;
@@ -166,7 +166,7 @@ export const QUERY_IDLE_MAX = 2;
 export const QUERY_IDLE_BYTES_MAX = 134_217_728;
 /** Maximum number of topics of one listing. */
 export const TOPIC_LIST_MAX = 1000;
-/** Characters after which a topic listing ends: a topic of 256 partitions takes 20,000, and another 20,000 per consumer group. */
+/** A topic listing ends once its JSON has this many characters. A topic of 256 partitions takes 20,000, and another 20,000 per consumer group. */
 export const TOPIC_LIST_CHARS_MAX = 4_194_304;
 /** Maximum number of consumer group offsets that are shown with a topic; a separate listing has all of them. */
 export const TOPIC_GROUPS_SHOWN_MAX = 1000;
@@ -211,7 +211,7 @@ export const NODE_PRIORITY_MAX = 1000;
 export const SEGMENT_BYTES_MIN = 1_048_576;
 /** Largest size of a segment file in bytes: positions in a segment are 32-bit. */
 export const SEGMENT_BYTES_MAX = 1_073_741_824;
-/** Bytes of a log entry beyond the request body in it: entry header, chunk headers, record headers. */
+/** Maximum bytes that a log entry adds to the request body in it: the headers of the entry, of each partition's batch, and of each record. */
 export const ENTRY_OVERHEAD_BYTES_MAX = 131_072;
 
 assert(CONSUME_BYTES_DEFAULT <= CONSUME_BYTES_MAX, "The default reply must fit the largest reply");

@@ -51,7 +51,7 @@ export interface Config {
   /** Memory limit of the key-value store in bytes, for keys and values. */
   readonly keyBytesMax: number;
   readonly createsTopics: boolean;
-  /** The highest feature level to which this node lets the log be upgraded. */
+  /** The highest feature level to which this node lets the log be upgraded. The level determines which commands the log may contain. */
   readonly featureLevelMax: number;
   readonly rocket: {
     /** Default mode of new topics: `sealed` (on disk) or `rocket` (in memory). */

@@ -179,7 +179,7 @@ const certificatePaths = ({ tls, cluster }: Config): readonly string[] => {
   return [...new Set(paths.filter((path) => path !== undefined))];
 };
 
-/** Returns why the reloaded tokens in `next` need a restart to replace the tokens with which the node was started. */
+/** Returns why the reloaded bearer tokens in `next` cannot take effect without a restart; empty if they can. */
 function needsRestart(started: Config, next: Config): readonly ConfigProblem[] {
   const problem = (range: string): ConfigProblem[] => [
     { variable: "RF_BEARER_TOKENS", value: "(not shown)", range },

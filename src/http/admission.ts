@@ -26,7 +26,7 @@ export class Admission {
   /** Sends `100 Continue` to the client of a request. Set when the server listens without TLS. */
   sendContinue: (request: Request) => void = () => undefined;
 
-  /** @param sharing Undefined: only this thread reads request bodies. */
+  /** @param sharing Shares the memory limit for request bodies with other threads. Undefined: only this thread reads request bodies. */
   constructor(bytesMax: number, sharing?: Sharing) {
     this.bytesMax = bytesMax;
     this.#sharing = sharing;
@@ -217,7 +217,7 @@ export async function readBody(
     isLate = !outcome.ok && outcome.error.code === "timeout";
     return outcome;
   } catch {
-    // The client disconnected, so no reply is possible. `readPieces` has already released its own memory.
+    // The client disconnected while sending the body. Release the memory reserved for its declared length; `readPieces` has released the rest.
     if (declared > 0) admission.release(declared);
     return fail(bodyCutOff());
   } finally {

@@ -17,7 +17,7 @@ export class Alarms {
   after(delayMs: number, ring: () => void): () => void {
     this.#start();
     const tick = Math.ceil((performance.now() + delayMs) / limits.ALARM_TICK_MS);
-    // Wrap the callback in a new function: the same `ring` may be registered twice for one timer tick.
+    // Wrap the callback in a new function: callbacks are kept in a set, and the same one may be registered twice for one timer tick.
     const alarm = () => ring();
     const bucket = this.#due.get(tick) ?? new Set();
     bucket.add(alarm);

@@ -96,7 +96,7 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
     const startedNs = stats.begin();
     const pathname = pathOf(request.url);
     const places = table.at(pathname);
-    // Routers do not match a path with an empty parameter. Call the intended route anyway, because it gives the best error message.
+    // The router does not match a path with an empty parameter. Find the intended route here and call it: it gives the best error message.
     const method = request.method === "HEAD" ? "GET" : request.method;
     const place = places.find(({ routes }) => routes.has(method));
     const route = place?.routes.get(method);

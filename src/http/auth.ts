@@ -22,7 +22,10 @@ export class Grant {
     this.limiter = limiter ?? (token.rate && new RateLimiter(token.rate));
   }
 
-  /** The scope of a token derived from this one for a pattern like `orders.*`; undefined if this token does not cover it. */
+  /**
+   * The topic scope for a short-lived token that this token issues for a pattern like `orders.*`; undefined if this token
+   * does not cover the pattern.
+   */
   narrowed(pattern: string): NonNullable<Token["scope"]> | undefined {
     const isExact = !pattern.endsWith("*");
     const wanted = { prefix: isExact ? pattern : pattern.slice(0, -1), isExact };
@@ -151,7 +154,7 @@ export class Authority {
 
   /**
    * Returns the permissions for an `Authorization` header; undefined when it has no valid token. Every comparison runs to
-   * the end, so its timing does not reveal how much of a guessed token is right. The header is first compared with the known
+   * the end, so its timing does not reveal how much of a guessed token is right. As a fast path, the header is first compared with the valid
    * header of the same hash. If they differ, its token is compared with every token.
    */
   grant(header: string | null): Grant | undefined {

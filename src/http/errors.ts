@@ -20,7 +20,7 @@ const TABLE: Readonly<
 > = {
   invalid_json: facts(400, "Request body must be a JSON object"),
   missing_fields: facts(400, "Required fields are missing"),
-  // The published API example of this error shows this documentation link, so the link must not point to the list of errors.
+  // The published API example of `missing_topic` links to the produce documentation, so this link must not point to the list of errors.
   missing_topic: facts(400, "Topic name is required", "api/produce"),
   missing_source: facts(400, "Source is required"),
   missing_join_keys: facts(400, "Join keys are required"),

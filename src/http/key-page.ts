@@ -78,7 +78,7 @@ export async function pageOfKeys(
   return succeed({ keys, count: keys.length, next_after: nextAfter });
 }
 
-/** Separates the two results of `listKeys`: a promise, or the key from which to continue. */
+/** Puts the result of a key listing step into one of two fields: a promise to wait for, or the key from which to continue. */
 const wrapped = (
   step: ReturnType<HttpServices["broker"]["listKeys"]>,
 ): {

@@ -15,7 +15,7 @@ export class StreamEnd {
   }
 }
 
-/** The next output of a stream's source: a chunk, the end, or nothing yet. `look again`: the source has more to scan. */
+/** The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `look again`: no output yet, but more data to scan. */
 export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
 
 /** The source of a live stream's data: a tail of a topic or a watch of keys. */

@@ -82,7 +82,7 @@ function grown(full: Int32Array): Int32Array {
 }
 
 /**
- * Decodes the JSON string in `body[start, end)`, which includes its quotes. The content begins at the byte after the first
+ * Decodes in place the JSON string in `body[start, end)`, which includes its quotes. The decoded content begins at the byte after the first
  * quote.
  * @returns the end of the content, or -1 when the line is not a JSON string and stays unchanged.
  */

@@ -83,7 +83,7 @@ const CONVERSION = {
   // The default JSON Schema dialect of Valibot's converter is not valid in OpenAPI 3.0.
   target: "openapi-3.0",
   typeMode: "input",
-  // Valibot checks that are written as code cannot be converted to JSON Schema. Each such rule also has a pattern or a description.
+  // Custom Valibot checks cannot be converted to JSON Schema. Skip them: each such rule is also stated as a pattern or a description.
   ignoreActions: ["check", "raw_transform"],
   overrideRef: ({ referenceId }) => refOf(referenceId),
 } satisfies ConversionConfig;
@@ -194,7 +194,7 @@ export async function openApiText(version: string, routes: readonly RouteDoc[]):
   const plugin = swagger({
     provider: "swagger-ui",
     path: "/ui",
-    // The OpenAPI plugin's own path must differ from the node's route for the OpenAPI document, which is documented too.
+    // Give the OpenAPI plugin a path of its own: the node's real route for the OpenAPI document is among the routes that the plugin must describe.
     specPath: "/document",
     excludeStaticFile: false,
     documentation: {

@@ -38,7 +38,7 @@ export function readChunk(
   });
 }
 
-/** Adds records of other partitions to a query process's chunk if the query needs them next. @param nexts The next offsets by partition. */
+/** Collects records of other partitions that a log read comes across, if the query needs them next. @param nexts The next offsets by partition. */
 const passedInto = (into: ByteWriter, nexts: Map<number, number>): PassedRecords => ({
   wants: (partition, baseOffset, count) => {
     const next = nexts.get(partition);

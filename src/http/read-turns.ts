@@ -55,7 +55,10 @@ export class ReadTurns {
     return made;
   }
 
-  /** Builds a reply chunk at once, while its records are in memory. The time counts against the readers' budget. */
+  /**
+   * Builds a chunk of a consume reply at once, while its records are in memory. This counts towards the time that reads
+   * may use per event-loop pass.
+   */
   count<T>(make: () => T): T {
     this.#countPass();
     const startMs = performance.now();
@@ -76,7 +79,7 @@ export class ReadTurns {
   readonly #nextPass = (): void => {
     const restedMs = performance.now() - this.#lastMs;
     if (this.#waiting.length > 0 && restedMs < limits.READ_REST_MS && this.#areWritesWaiting()) {
-      // Pause the readers with a timer, so that the event loop sleeps: polling would use up the CPU time that the OS scheduler grants this process.
+      // Writes are waiting, so pause consumers' reads. Use a timer: polling would use up the CPU time that the OS scheduler grants this process.
       setTimeout(this.#nextPass, 1);
       return;
     }
@@ -87,7 +90,7 @@ export class ReadTurns {
       if (next === undefined) return;
       next();
     }
-    // If the limit of concurrent disk reads is reached, the queue of readers continues when one of those reads ends.
+    // At the limit of concurrent disk reads, schedule nothing: the waiting consumers are resumed when one of those reads ends.
     if (this.#onDisk < limits.READS_ON_DISK_MAX) this.#countPass();
   };
 }

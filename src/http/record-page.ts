@@ -54,7 +54,7 @@ export class RecordPage {
   #round: PagePart[] = [];
   #recordsEach = 0;
   #bytesEach = 0;
-  /** The partition being read, with the page's record and byte counts at which its share starts and ends. */
+  /** The partition being read into a consume reply, and the reply's record and byte counts at which this partition's share starts and ends. */
   #part: PagePart | undefined;
   #countBefore = 0;
   #countEnd = 0;
@@ -161,7 +161,8 @@ export class RecordPage {
         offset += 1;
         if (offset < part.nextOffset) continue;
         const bytes = this.#bytes + cursor.valueEnd - cursor.valueStart;
-        // A partition's first record may exceed its share of the page, and the page's first record may exceed the page limit.
+        // In a consume reply, each partition's first record may exceed the partition's share of the bytes, and the very
+        // first may exceed the total limit.
         const bytesEnd = this.#count === this.#countBefore ? this.#bytesMax : this.#bytesEnd;
         if (this.#count === this.#countEnd || (this.#count > 0 && bytes > bytesEnd)) return true;
         if (this.#count > 0) writer.comma();

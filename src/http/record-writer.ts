@@ -164,7 +164,7 @@ export class RecordWriter {
     this.bytes[this.length++] = NEWLINE;
   }
 
-  /** Returns the encoded records, and continues with another buffer. `reuseMemory` returns the old buffer to the pool. */
+  /** Returns the encoded records; further records go into another buffer. The caller passes the result to `reuseMemory` when done with it. */
   take(): Uint8Array {
     // The reply buffer is sized for the worst case of six output bytes per input byte. If it is mostly empty, return a
     // copy of the bytes and keep the buffer.

@@ -49,7 +49,7 @@ export const isChunked = (reply: Response): boolean => chunked.has(reply);
  * Builds the reply to a write from its outcome.
  * @param firstOffset The first offset of the records, or the `cas` of a key.
  * @param raftIndex Index of the log entry; 0: the write is not in the log.
- * @param synced 1, 0, or -1 for null.
+ * @param synced The reply's `synced` field: 1 for true, 0 for false, -1 for null.
  * @param duplicate 1: already stored; 2: already stored with different content; 0: first write with this idempotency key;
  * -1: no key.
  * @param more Additional fields, each after a comma, or an empty text.

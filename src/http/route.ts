@@ -43,7 +43,7 @@ export interface RouteDoc {
   /** Set if the route affects all topics, so that a token restricted to some topics is not sufficient. */
   readonly isForWholeNode?: boolean;
   /**
-   * Set if any node handles the route itself, although its method is not GET. All other routes that are not GET are
+   * Set if the receiving node handles the route itself although its method is not GET. All other non-GET routes are
    * writes, which the leader handles.
    */
   readonly isLocal?: boolean;

@@ -38,7 +38,7 @@ export function readSignedToken(
   const given = Buffer.from(signature, "base64url");
   const by = tokens.find(({ access, secret }) => {
     const own = signatureOf(payload, secret);
-    // Any holder of a token can compute a signature with it, so only signatures by full-access tokens are accepted.
+    // Accept only tokens signed with a full-access token: the holder of a restricted token could otherwise sign wider permissions for itself.
     return access === "full" && given.length === own.length && timingSafeEqual(given, own);
   });
   if (by === undefined) return undefined;

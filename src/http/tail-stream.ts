@@ -148,8 +148,7 @@ export class TailSource implements StreamSource {
 
   #end(reason: string): StreamEnd {
     if (this.#request.form !== "events") return new StreamEnd(new Uint8Array(0));
-    // Clients of Server-Sent Events reconnect automatically with the last `id`, which must not be an offset of the
-    // deleted topic.
+    // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
     const id = reason === TOPIC_DELETED ? "id: -1\n" : "";
     return new StreamEnd(encoder.encode(`${id}event: end\ndata: {"reason":"${reason}"}\n\n`));
   }
@@ -216,7 +215,7 @@ export class TailSource implements StreamSource {
     const before = this.#offsets[part] as number;
     // Partitions are read round robin: the next batch of records starts with the following partition.
     this.#turn = (part + 1) % this.#offsets.length;
-    // Records were deleted before the client read them: the next check ends the stream instead of skipping them silently.
+    // Records were deleted before the client read them. Send nothing: the next call detects the gap and ends the stream instead of skipping them.
     if (before < batch.startOffset) return undefined;
     const { form } = this.#request;
     const traffic = this.#services.stats.traffic(topic.id);

@@ -18,7 +18,7 @@ import { notConfirmed } from "./write-deadlines.ts";
 /** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
 const SYNCED_LATER = 2;
 
-/** Bits in the id of a waiting write. The broker stores 31 bits: the remaining ones identify the thread. */
+/** Number of bits that identify a waiting write within its thread. The broker stores 31-bit ids, whose remaining bits identify the thread. */
 export const WAITER_BITS = 28;
 // The id of a waiting write consists of its table slot and a generation, which changes when an abandoned slot is reused.
 const SLOT_BITS = 17;
@@ -72,7 +72,7 @@ export class Waiters implements ProduceSink {
   readonly #raftIndexes: number[] = [];
   readonly #duplicates: number[] = [];
   readonly #generations: number[] = [];
-  /** Slots of writes whose client already has its reply, but whose outcome the broker will still report. Oldest first. */
+  /** Table slots of writes whose client already has a reply, for example a timeout, but whose outcome the broker will still report. Oldest first. */
   readonly #abandoned = new Set<number>();
   #open = 0;
   #isSweeping = false;
@@ -191,7 +191,7 @@ export class Waiters implements ProduceSink {
   }
 
   /**
-   * Marks a waiting write as submitted: the broker will report its outcome, or else the caller calls `close`.
+   * Marks a waiting write as submitted: the broker will report its outcome. If the broker refuses it at once, the caller must call `close`.
    * @param traffic Traffic counters of the topic, if the request has a topic.
    * @returns the id by which the broker refers to the waiting write.
    */
@@ -305,7 +305,7 @@ export class Waiters implements ProduceSink {
     const parsed = this.#parsedNs[slot] as number;
     // If the broker completed the write synchronously, count all remaining time as `produce_us` in the reply's timing.
     const taken = (this.#takenNs[slot] as number) || now;
-    // Clamp the time of the disk submission: a request that needed no disk write of its own may have waited for an earlier write.
+    // The last disk submission may predate this request, if it only waited for an earlier write. Clamp that time to the request's own timeline.
     const submitted = Math.min(Math.max(this.submittedMs * 1e6, taken), now);
     const micros = (from: number, to: number): number =>
       Math.max(0, Math.round((to - from) / 1000));
@@ -366,7 +366,7 @@ export class Waiters implements ProduceSink {
       this.#abandon(slot);
       return;
     }
-    // If a write times out before the broker has it, nothing was written, and the code that reads the request body still owns its slot.
+    // A write that times out before it reaches the broker was not stored. Keep its table slot: the code that reads the request body still uses it.
     const refusal = this.#isTaken[slot]
       ? notConfirmed()
       : refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {

@@ -26,13 +26,13 @@ export interface WriteCall {
 /** The route-specific part of handling a write request. */
 export interface WriteHandler {
   readonly bodyBytesMax: number;
-  /** What the error message calls the request body when it is too large. */
+  /** The name for the request body in the error message that says that the body is too large. */
   readonly bodyName: string;
   /** Why the token does not permit access to the topic or namespace in the path; undefined when it does. */
   refusalOf(grant: Grant | undefined, params: Params): Refusal | undefined;
   /**
    * Submits a write request to the broker. Returns undefined if the broker accepted the write and will report its outcome.
-   * Returns `later` if the handler will itself answer the request, or call `again`.
+   * Returns `later` if the handler will itself answer the request, or retry it by calling `again`.
    */
   take(slot: number, call: WriteCall): Refusal | "later" | undefined;
 }

@@ -9,7 +9,7 @@ const WAIT_STEP_MS = 10;
 
 /** A reserve of file descriptors, which are open only so that connections cannot take them. Only the main thread uses it. */
 class SpareDescriptors {
-  /** Called when the process has run out of file descriptors. `Listener` sets this callback, to close the spare descriptors. */
+  /** Called when the process has run out of file descriptors. `Listener` sets this callback, to close the descriptors held in reserve. */
   onShortage: () => void = () => undefined;
   readonly #open: number[] = [];
 
@@ -23,7 +23,7 @@ class SpareDescriptors {
     try {
       while (this.#open.length < count) this.#open.push(openSync("/dev/null", "r"));
     } catch {
-      // A failed open is no error: the node can run with fewer spare file descriptors.
+      // Failing to open a file descriptor for the reserve is no error: the node can run with a smaller reserve.
     }
   }
 

@@ -88,8 +88,8 @@ export interface Libc {
   /** Sets `SO_REUSEPORT` on a socket: other sockets of the same user may listen on its port, if they also set the option. */
   sharePort(descriptor: number): number;
   /**
-   * Among the sockets that share a port, directs new connections to the `count` sockets that follow the `former` oldest
-   * ones. Once the oldest sockets are closed, all remaining sockets get connections.
+   * Of the sockets that share a port, skips the oldest `former` and directs new connections to the next `count`. Once the
+   * oldest sockets are closed, all remaining sockets get connections.
    */
   preferNewest(descriptor: number, former: number, count: number): number;
   /** Writes a line of at most 4,000 bytes if the descriptor accepts it within `withinMs` milliseconds; otherwise drops it. */

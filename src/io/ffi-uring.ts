@@ -33,13 +33,10 @@ export const FSYNC_DATA_ONLY = 1;
 
 /** io_uring flag: a completion does not interrupt the thread, which sees it at its next system call. */
 export const SETUP_COOP_TASKRUN = 1 << 8;
-/** io_uring flag: only one thread submits. Must not be combined with DEFER_TASKRUN: a linked SEND would wait for a call that this code never makes. */
+/** io_uring flag: only one thread submits. Do not add DEFER_TASKRUN: it defers linked operations until a system call that this code never makes. */
 export const SETUP_SINGLE_ISSUER = 1 << 12;
 
-/**
- * Size of the buffer for `struct io_uring`, which has 216 bytes in liburing 2.x and may grow. A small array could move in
- * memory.
- */
+/** Buffer size for `struct io_uring`, which has 216 bytes in liburing 2.x and may grow. The garbage collector could move a small buffer. */
 const RING_BYTES = 4096;
 const ENTRY_BYTES = 64;
 const COMPLETION_BYTES = 16;
@@ -164,7 +161,7 @@ export class Ring {
   /** Releases the io_uring instance. No operation may be in flight. */
   close(): void {
     if (!this.#isOpen) return;
-    // From here on, the ring's memory mapping is invalid: `next` must not read it.
+    // Closing the io_uring unmaps its queues. Mark it as closed first, so that `next` does not read the completion queue.
     this.#isOpen = false;
     this.#library.io_uring_queue_exit(this.#pointer);
   }

@@ -21,7 +21,7 @@ import { FileError, type Files } from "../log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { asReadError, attempt } from "./file-errors.ts";
 
-/** Names of the lock file and the space reserve file in the data directory. `list` leaves both out. */
+/** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
 export const LOCK_NAME = "lock";
 const ROOM_NAME = "room";
 /** Size of the file that reserves space on a copy-on-write file system: enough for thousands of small writes and their overhead. */

@@ -18,7 +18,7 @@ const SPARES_SHARE = 1 / 16;
 export class Listener {
   /** The process's limit of open file descriptors of all kinds. */
   readonly descriptorsMax: number;
-  /** Number of times that connections used up all file descriptors, so that the node had to free its spare descriptors. */
+  /** Number of times that connections used up all file descriptors, so that the node had to release those that it holds in reserve. */
   shortages = 0;
   readonly #libc: Libc;
   readonly #port: number;
@@ -45,8 +45,8 @@ export class Listener {
   }
 
   /**
-   * Stops accepting connections and frees the spare descriptors. Closes the connections that wait to be accepted, because they
-   * would take the freed descriptors.
+   * Stops accepting connections and closes the file descriptors held in reserve, so that log files can use them. Also
+   * closes the connections in the listen backlog, which would otherwise take the freed descriptors.
    */
   #freeSpares(): void {
     const libc = this.#libc;
@@ -54,7 +54,8 @@ export class Listener {
     const placeholder = spares.pop();
     if (placeholder === undefined) return;
     this.shortages += 1;
-    // HTTP threads keep calling accept(2). So each listening socket moves to a spare descriptor, and /dev/null takes its old number.
+    // HTTP threads keep calling accept(2) and would take the freed descriptors. So move each listening socket to another
+    // descriptor for now, and put /dev/null in its place.
     const moved: { readonly socket: number; readonly spare: number }[] = [];
     for (const socket of this.setAccepting(false) ? this.#sockets : []) {
       const spare = spares.at(-1);
@@ -93,7 +94,7 @@ export class Listener {
 
   /**
    * Number of open connections. Other descriptors that the process opens from time to time can make it wrong by a few dozen.
-   * If no descriptor is free, stops accepting connections and frees the spare descriptors.
+   * If no descriptor is free, stops accepting connections and releases those held in reserve.
    */
   connections(): number {
     const open = countDescriptors();
@@ -116,7 +117,7 @@ export class Listener {
 
   /**
    * Sends `100 Continue` to the client at an address and port, so that it sends its request body. Does nothing if clients
-   * on several machines are connected from the same port. Reads all descriptors of the process, but only for the first
+   * on several machines are connected from the same port. Scans all file descriptors to find the connection, but only for the first
    * request of a connection.
    */
   sendContinue(address: string, port: number): void {

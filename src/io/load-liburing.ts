@@ -1,4 +1,4 @@
-// Finds a liburing to load: the one inside the binary, the one that the build has left, or that of the system. Each of these
+// Finds a liburing to load: the copy embedded in the binary, the copy in the build output, or the system's library. Each of these
 // may fail, above all in containers. That is not an error: a worker thread does the disk I/O instead.
 
 import { closeSync, existsSync, readFileSync, unlinkSync, writeFileSync } from "node:fs";

@@ -79,7 +79,8 @@ function take(directory: string, descriptor: number, load: () => Libc): "flock" 
   try {
     libc = load();
   } catch {
-    // Without libc, flock(2) cannot be called. Only the process id in the lock file can be checked, and `guard` reports this.
+    // Without libc, flock(2) cannot be called. Check only the process id in the lock file, and tell the caller that the
+    // lock is of this weaker kind.
     if (isAnotherProcess(Number(holder))) throw lockedBy(directory, holder);
     return "pid";
   }

@@ -29,7 +29,7 @@ export interface WatchingDisk extends MeasuredDisk {
 /** Bucket bounds of the fsync latency histogram `syncLatencyUs`: 16 us to 2.1 s, by doubling. */
 export const SYNC_LATENCY_BOUNDS_US: readonly number[] = doublingBounds(16, 18);
 
-/** I/O buffers (slabs) are whole pages: a smaller array could lie in the garbage collector's heap, and move. */
+/** I/O buffers are allocated in whole pages: a smaller array could lie in the garbage collector's heap, and move. */
 const PAGE_BYTES = 4096;
 
 /** Size of the I/O buffer that is allocated for `bytes`: rounded up to whole pages. */

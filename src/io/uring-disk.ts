@@ -34,7 +34,7 @@ import { type ReadUnderWay, UringReads } from "./uring-reads.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 /**
- * Maximum number of io_uring operations whose wake-up byte is still unread in the event loop's socket. Each byte takes
+ * Each io_uring operation wakes the event loop with a SEND of one byte to a socket. This limits the unread bytes. Each takes
  * about 768 B of socket buffer. 128 of them take 96 KiB of the usual 208 KiB, so that a SEND always finds space.
  */
 const WAKES_MAX = 128;
@@ -88,7 +88,7 @@ export class UringDisk implements WatchingDisk {
   #append: AppendUnderWay | undefined;
   readonly #reads = new UringReads(WAKES_MAX, (read) => this.#startRead(read));
   #completions: DiskCompletion[] = [];
-  /** Counts of the io_uring SENDs that wake the event loop: those with an unhandled completion, and those with an unread byte. */
+  /** Each io_uring operation wakes the event loop by sending a byte to a socket. Counts the sends not yet seen to complete, and the unread bytes. */
   #wakesToReap = 0;
   #wakesToReceive = 0;
   /** The error after which the io_uring accepts no more work; undefined while it works. */
@@ -236,7 +236,8 @@ export class UringDisk implements WatchingDisk {
       const { name } = file;
       this.#reads.add({ name, descriptor, position, into, address, length, resolve, reject });
       this.#startReads();
-      // A read from the page cache is complete right after its submission, so handle it without waiting for the wake-up socket.
+      // An io_uring read from the page cache completes during submission, so handle completions now instead of waiting for
+      // the event loop to be woken.
       this.#reap();
     });
   }
@@ -316,7 +317,8 @@ export class UringDisk implements WatchingDisk {
   #woken(bytes: number): void {
     this.#wakesToReceive -= bytes;
     this.#reap();
-    // A wake-up byte could arrive before its io_uring completion is visible. That was never observed, but would lose the wake-up: check again.
+    // The byte that wakes the event loop could arrive before its io_uring completion is visible (never observed). No
+    // second wake-up would come: poll again.
     if (this.#wakesToReap > this.#wakesToReceive) setImmediate(() => this.#woken(0));
     if (this.#reads.waiting > 0) this.#startReads();
     if (this.#completions.length > 0) this.onWake();

@@ -18,7 +18,7 @@ export interface ReadRequest {
   readonly reject: (error: FileError) => void;
 }
 
-/** A file read in flight. The number of the slot that it occupies is encoded in the tags of its io_uring entries. */
+/** A file read in flight. Its index in the table of reads is encoded in the tags (`user_data`) of its io_uring entries. */
 export interface ReadUnderWay extends ReadRequest {
   readonly slot: number;
   /** Number of bytes that this file read has returned so far. */

@@ -81,7 +81,7 @@ export class WorkerClient {
     else this.#worker.unref();
   }
 
-  /** Waits for `done`. On a worker for background jobs, gives up after `JOBS_STOP_MS` and returns false. */
+  /** Waits for the promise `done`. If this disk worker thread runs background jobs, gives up after `JOBS_STOP_MS` and returns false. */
   async #within(done: Promise<void>): Promise<boolean> {
     if (this.#use === "appends") return done.then(() => true);
     const late = Promise.withResolvers<boolean>();

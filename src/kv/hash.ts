@@ -71,7 +71,7 @@ export class KvHash implements KeyWalk {
     if (!this.#floors.has(id)) this.#floors.set(id, floor);
   }
 
-  /** The `cas` version up to which a namespace's tombstones had expired when hashing began; above every `cas` for a namespace created since. */
+  /** The version (`cas`) up to which a namespace's tombstones had expired when state hashing began. For a newer namespace: above every version. */
   #floorOf(id: number): number {
     if (id > this.#lastId) return Number.MAX_VALUE;
     return this.#floors.get(id) ?? this.#state.byId(id)?.floor ?? 0;

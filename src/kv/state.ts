@@ -1,5 +1,5 @@
 // All keys, values and tombstones, as the log defines them. `apply` handles commands of entries, in log order; `fold`
-// handles items of saved state (snapshots and deltas). What the log states is taken over even if a leader would decide otherwise
+// handles items of saved state (snapshots and deltas). Logged changes are applied even if a leader would refuse them
 // today: an older version of the program may have written it.
 //
 // A key's `cas` (version) grows by one with each change, deletions included, but not when only its expiry time moves. A
@@ -42,7 +42,7 @@ export interface Namespace {
   /** Addresses of the oldest and the newest tombstone in the namespace's list; -1 if there are none. */
   oldestTombstone: number;
   newestTombstone: number;
-  /** Number of the oldest tombstones that may have expired: they existed when the expiry threshold `floor` last rose. */
+  /** Number of the namespace's oldest tombstones still to be checked for expiry: they existed when its tombstone expiry threshold last rose. */
   unswept: number;
   /** The highest `cas` version that any tombstone of the namespace ever had. */
   tombstoneCasMax: number;
@@ -99,7 +99,7 @@ export class KvState {
   readonly #byId = new Map<number, Namespace>();
   readonly #deadlines: DeadlineHeap;
   readonly #reader = new KvReader();
-  /** Last log index included in the state loaded from disk. The log indexes of key changes up to it are unknown. */
+  /** Last log index included in the snapshot loaded from disk. For keys changed up to that index, the exact index of the change is unknown. */
   foldedIndex = 0;
   /** Number of key-value namespaces with at least one key that has a value. */
   occupiedCount = 0;
@@ -121,7 +121,7 @@ export class KvState {
   readonly #order = { bytes: 0 };
   /** Number of keys in the key-value store that have expired since startup. */
   expiredCount = 0;
-  /** Number of keys visited in addition to those that commands name. Measures the extra work per event-loop turn. */
+  /** Number of keys visited by key iterations and by tombstone cleanup. Measures the extra work per event-loop iteration. */
   walkedKeys = 0;
   /** The highest id that a namespace of the key-value store has received. */
   lastNamespaceId = 0;
@@ -271,7 +271,7 @@ export class KvState {
     return namespace;
   }
 
-  /** Loads one key-value item from a state snapshot (base) or a state delta file. */
+  /** Loads one key-value item from a full or an incremental state snapshot. */
   fold(item: CommandCursor): void {
     const reader = this.#reader;
     if (!reader.read(item)) {
@@ -306,7 +306,7 @@ export class KvState {
 
   #create(id: number, name: string): Namespace {
     const known = this.#byId.get(id);
-    // The base snapshot and the delta file after it may both contain the creation of a namespace.
+    // The namespace may exist already: a full state snapshot and the incremental snapshot after it may both contain its creation.
     if (known !== undefined) return known;
     assert(!this.#byName.has(name), `Namespace ${name} must be created only once`);
     const namespace: Namespace = {
@@ -502,7 +502,7 @@ export class KvState {
     this.#arena.release(from);
   }
 
-  /** Looks up the key stored at `address` in the namespace's sorted key list, whose `remove` and `replace` act on the position found last. */
+  /** Moves the cursor of the namespace's sorted key list to the key stored at `address`, for a following `remove` or `replace`. */
   #findSlot(namespace: Namespace, address: number): void {
     this.#arena.seek(address);
     const { bytes, view, at } = this.#arena;

@@ -65,7 +65,7 @@ export class DeadlineHeap {
   /** Addresses of the items whose deadline has passed, soonest first, at most `max`. */
   due(nowMs: number, max: number): readonly number[] {
     const due: number[] = [];
-    /** A second heap with the candidates for the next result: positions of passed deadlines whose heap parents are already in `due`. */
+    /** An auxiliary heap that yields expired deadlines in order. It holds the main-heap positions of those whose parents were already output. */
     const next: number[] = [];
     const timeOf = (at: number): number => this.#times[next[at] as number] as number;
     const swap = (one: number, other: number): void => {

@@ -1,4 +1,4 @@
-// Numbers with all digits of their text. A double keeps 15 digits of a decimal; `Decimal` keeps the others, too.
+// Arbitrary-precision decimal numbers. A double keeps 15 digits of a decimal; `Decimal` keeps all digits.
 
 /** Maximum characters of a number. Longer numbers are refused: the time to convert them grows with the square of their length. */
 export const NUMBER_CHARS_MAX = 1024;

@@ -72,7 +72,7 @@ export function writeJson(value: Json): string {
   try {
     return JSON.stringify(value);
   } catch {
-    // The value contains a bigint, which `JSON.stringify` refuses. It cannot fail for any other reason.
+    // `JSON.stringify` can fail here only because the value contains a bigint, so use the slower serializer that supports bigints.
     return writeSlowly(value);
   }
 }

@@ -31,7 +31,10 @@ const RANK: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 /** The format of log output. `json`: one JSON object per line. `text`: lines for people. */
 export type LogFormat = "json" | "text";
 
-/** Log events that the text format omits: the startup summary covers `default_token`, and `slow_turn` is for measurements. */
+/**
+ * Log events that the text format omits: the startup message already mentions the default token, and slow loop iterations
+ * matter only for measurements.
+ */
 const ONLY_FOR_PROGRAMS: readonly unknown[] = ["default_token", "slow_turn"];
 
 /** Converts a JSON log line to the given format. Returns an empty string for events that the text format omits. */

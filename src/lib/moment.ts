@@ -1,13 +1,13 @@
-// Gives an incremental scan a snapshot view of sorted lists that change between its steps, without copying the lists. Code
+// Lets a scan that runs in several steps see sorted lists as they were when it began, without copying the lists. Code
 // that is about to change a list item first calls `mustSee`, and passes the old item to the scan if the answer is true.
 
-/** The cursor of a snapshot scan, ordered by list number and key, and the items ahead of it that have since changed. */
+/** Tracks a scan that must see sorted lists as they were when it began: its position (list number, key), and the unscanned items changed since. */
 export class Moment {
   #list = -1;
   #key = "";
   readonly #changed = new Set<string>();
 
-  /** Whether a snapshot scan needs an item's old value: true at the first change of an item that it has not reached. */
+  /** Called before an item changes. Returns whether a running scan needs the old value: true at the first change of an item not yet scanned. */
   mustSee(list: number, key: string): boolean {
     if (list < this.#list || (list === this.#list && key <= this.#key)) return false;
     const name = `${list} ${key}`;
@@ -17,8 +17,8 @@ export class Moment {
   }
 
   /**
-   * Moves the cursor of a snapshot scan to an item. Returns whether the scan should read the item:
-   * false if the item has changed since the scan began, because the scan got the old value then.
+   * Advances a scan to an item. The scan must see items as they were when it began. Returns false if it must skip the
+   * item, because the item has changed since and the scan got the old value at that time.
    */
   pass(list: number, key: string): boolean {
     this.#list = list;

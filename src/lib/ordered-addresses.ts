@@ -136,7 +136,7 @@ export class OrderedAddresses {
       : (block.addresses[this.#place] as number);
   }
 
-  /** Moves the list's cursor to the first item that is not below the search key, or past the last address of its block. */
+  /** Moves the sorted list's cursor to the first item not below the search key, or to the end of the searched block if the block has no such item. */
   #seek(compare: Compare): void {
     let low = 0;
     let high = this.#blocks.length;

@@ -200,7 +200,7 @@ export class QueueReader {
       const published = Atomics.load(this.#fields, PUBLISHED);
       if (published === this.#taken) {
         Atomics.store(this.#fields, IS_READER_RESTING, 1);
-        // Check again: for a frame published just before the idle flag was set, the writer has not woken the reader.
+        // Check the queue again after setting the reader's idle flag: a writer that published a frame just before that sends no wake-up.
         if (Atomics.load(this.#fields, PUBLISHED) === published) return false;
       }
       while (this.#taken !== published && left > 0) {

@@ -38,7 +38,7 @@ const HANDLERS = {
     socket.data.closed(error.message);
     socket.terminate();
   },
-  // `Bun.connect` rejects with the same error. Without this callback, Bun would report it twice.
+  // Ignore connection errors here: `Bun.connect` rejects with the same error. Without this callback, Bun would report the error twice.
   connectError: (): void => undefined,
 };
 

@@ -126,7 +126,7 @@ export class Http1Reply {
     return -1;
   }
 
-  /** Recognizes three HTTP headers by their first letter, their length and one other letter. No other registered header matches. */
+  /** Parses `Content-Length`, `Transfer-Encoding` and `Connection`, recognized by length and one or two letters. No other registered header matches. */
   #readHeader(bytes: Uint8Array, line: number): void {
     const first = (bytes[line] as number) | LOWER;
     if (first === 99 && bytes[line + 14] === 58 && ((bytes[line + 8] as number) | LOWER) === 108) {

@@ -139,7 +139,7 @@ const INDEXED_STATUSES = [200, 204, 206, 304, 400, 404, 500] as const;
 /** Decodes `:status`, which is always the first field in the header block of an HTTP/2 reply. Returns 0 if it is missing. */
 export function decodeStatus(bytes: Uint8Array, start: number): number {
   let at = start;
-  while (((bytes[at] as number) & 0xe0) === 0x20) at += 1; // Skip HPACK table size updates: our size 0 takes one byte.
+  while (((bytes[at] as number) & 0xe0) === 0x20) at += 1; // Skip HPACK table size updates. Each is one byte, because this client announces size 0.
   const first = bytes[at] as number;
   if (first >= 0x88 && first <= 0x8e) return INDEXED_STATUSES[first - 0x88] ?? 0;
   // The header field is one of HPACK's three kinds of literal. Entries 8 to 14 of the static table have the name `:status`.

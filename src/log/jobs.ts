@@ -3,7 +3,7 @@
 
 import type { ChainEnd } from "./format/segment.ts";
 
-/** A background job that writes the offset index and the state delta of one sealed segment. */
+/** A background job that writes the offset index and the file of state changes (delta) of one sealed segment. */
 export interface DeriveJob {
   readonly kind: "derive_segment";
   readonly sequence: number;
@@ -22,7 +22,7 @@ export interface MergeJob {
   readonly sequence: number;
   readonly clusterId: string;
   readonly baseSequence: number | undefined;
-  /** Sequence numbers of the segments whose state deltas are merged, oldest first. */
+  /** Sequence numbers of the segments whose files of state changes are merged into the new snapshot, oldest first. */
   readonly deltaSequences: readonly number[];
 }
 
@@ -60,7 +60,7 @@ export interface WriteArchiveJob {
   readonly bytes: number;
   /** Position in the archive at which this job writes. The first job creates the file. */
   readonly position: number;
-  /** The record batches to copy, in archive order: for each, the index of its file in `sources`, then the batch's fields. */
+  /** The record batches to copy into the archive, in order. Each is the index of its source file in `sources`, followed by the batch's fields. */
   readonly chunks: Float64Array;
   readonly sources: readonly ArchiveSource[];
 }
@@ -109,11 +109,11 @@ export type DiskJob =
   | (Omit<DeriveJob, "kind"> & { readonly kind: "verify_segment" })
   /** Reads a whole archive, and fails if it is damaged. */
   | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
-  /** Reads a whole base snapshot, and fails if it is damaged. */
+  /** Reads a whole state snapshot file, and fails if it is damaged. */
   | { readonly kind: "verify_base"; readonly name: string }
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
-  /** Returns the free disk space. On copy-on-write file systems it also reserves some. */
+  /** Returns the free disk space. On copy-on-write file systems, also creates a filler file that can be deleted when the disk is full. */
   | { readonly kind: "free_bytes" }
   | DeriveJob
   | MergeJob

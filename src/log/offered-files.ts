@@ -5,7 +5,7 @@ import { type ArchiveFile, endOf, type SealedSegment } from "./format/manifest.t
 import { CHAIN_START, type ChainEnd } from "./format/segment.ts";
 import { chainBefore } from "./live-segment.ts";
 
-/** A sealed segment that is offered to another node. Its bytes are the same on every node. */
+/** A sealed segment in a snapshot for another node. Its bytes are the same on every node. */
 export interface OfferedSegment extends SealedSegment {
   readonly salt: number;
 }
@@ -18,7 +18,7 @@ export interface OfferedFiles {
   readonly segments: readonly OfferedSegment[];
   /** The snapshot's archives (files with the records that compaction kept), in log order. */
   readonly archives: readonly ArchiveFile[];
-  /** The last compacted log entry (compaction point). The base snapshot includes at least all entries up to it. */
+  /** The last compacted log entry (compaction point). The full state snapshot includes at least all entries up to it. */
   readonly compacted: ChainEnd | null;
   readonly base: {
     readonly sequence: number;
@@ -27,7 +27,7 @@ export interface OfferedFiles {
   } | null;
 }
 
-/** One file of a snapshot. Files are numbered: the segments in order, then the archives, then the base. */
+/** One file of a snapshot for a peer or a backup. Files are numbered: the segments in order, then the archives, then the state snapshot. */
 export interface OfferedFile {
   readonly name: string;
   readonly kind: FileKind;
@@ -65,7 +65,7 @@ export const beforeIn = (
 ): ChainEnd =>
   chainBefore(segment, segment.firstIndex - 1 === compacted?.index ? compacted : previous);
 
-/** The last log entry in a snapshot's files; the last compacted entry if no segment ends after it. */
+/** The last log entry that a snapshot covers: the end of its last segment, or the last compacted entry if that is later. */
 export function endOfOffer({
   segments,
   compacted,

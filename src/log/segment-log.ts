@@ -1,5 +1,6 @@
 // The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is full, and background work
-// that writes indexes and state deltas and merges them. The caller submits writes, and passes every completion of the disk to
+// that writes indexes and incremental state snapshots, and merges the snapshots. The caller submits writes, and passes
+// every completion of the disk to
 // `completed`.
 
 import { assert } from "../lib/assert.ts";
@@ -47,7 +48,7 @@ import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
 /** One disk write: consecutive log entries in a write buffer, with room for the frame header before them. */
 export interface SealedWrite {
   readonly slab: Slab;
-  /** Position in the buffer `slab` at which the write's frame header begins. */
+  /** Position in the write buffer at which the header of this disk write begins. */
   readonly start: number;
   readonly end: number;
   readonly entryCount: number;
@@ -306,8 +307,8 @@ export class SegmentLog {
   }
 
   /**
-   * Whether a write frame (write header) without entries is needed, because no frame on disk records yet that the newest
-   * entries are durable or committed.
+   * Whether the log needs a write with only a header and no entries, because no write header on disk records yet that the
+   * newest entries are durable or committed.
    */
   needsIdleFrame(commitIndex: number): boolean {
     if (!this.isIdle || this.isCutting) return false;
@@ -371,7 +372,7 @@ export class SegmentLog {
 
   /**
    * Truncates the log after the entry `end`. The removed entries were never committed, so no client got an
-   * acknowledgement, and indexes and state deltas on disk do not contain them. Nothing can be appended until the manifest
+   * acknowledgement, and indexes and state snapshots on disk do not contain them. Nothing can be appended until the manifest
    * has the log's new end.
    */
   cut(end: ChainEnd): void {
@@ -417,7 +418,7 @@ export class SegmentLog {
     this.#upkeep.saveMeta(meta);
   }
 
-  /** Starts the log's due background work. @param appliedIndex Indexes and state deltas are written only for applied segments. */
+  /** Starts the log's due background work. @param appliedIndex Only applied segments get their offset index and file of state changes. */
   maintain(appliedIndex: number): void {
     this.#upkeep.maintain(appliedIndex, this.#syncedIndex);
   }
@@ -474,7 +475,7 @@ export class SegmentLog {
 
   /**
    * Whether a repair of a damaged segment may fetch only its records, not its whole log entries. That is enough if the
-   * base snapshot already includes all state changes of the segment.
+   * full state snapshot already includes all state changes of the segment.
    */
   mayKeepRecordsAlone(damaged: LiveSegment): boolean {
     const mayRepair = this.mayRepair(damaged) && !damaged.isRepairing;
@@ -482,8 +483,8 @@ export class SegmentLog {
   }
 
   /**
-   * Gives up a damaged segment whose entries the state needs and no peer has. The node must re-sync from its peers after its
-   * next start.
+   * Gives up on a damaged segment: its log entries are needed to rebuild the state, and no peer has them. The node must re-sync
+   * from its peers after its next start.
    */
   giveUp(damaged: LiveSegment): void {
     this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: no peer has its entries`);

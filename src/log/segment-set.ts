@@ -56,7 +56,7 @@ export class SegmentSet {
     return this.bytesAfter(next) + segment.position - (point?.position ?? SEGMENT_DATA_START);
   }
 
-  /** Adds the log's next segment. While that segment is active, it reports each partition that gets its first record there. */
+  /** Appends a segment to the log's segment list. Partitions that get their first record in it later are registered as they appear. */
   add(segment: LiveSegment): void {
     const last = this.#segments.at(-1);
     const isNext =
@@ -185,7 +185,7 @@ export class SegmentSet {
     return this.#segments;
   }
 
-  /** Whether there is a segment that takes writes: the newest one, unless it is an archive or is compacted. */
+  /** Whether the log has a segment that takes writes. That is its newest file, unless compaction has already processed or produced that file. */
   get hasActive(): boolean {
     const newest = this.#segments.at(-1);
     return newest?.kind === "log" && newest.firstIndex > this.compacted.index;

@@ -3,9 +3,9 @@
 
 /** Limits of the log's background work and of its readers. */
 export interface LogTuning {
-  /** State deltas are merged into a new base snapshot when their size exceeds both this many bytes and a quarter of the snapshot. */
+  /** Incremental state snapshots are merged into a new full one when their size exceeds both this many bytes and a quarter of the full one. */
   readonly mergeBytesMin: number;
-  /** When there are more state deltas than this, they are merged into a new base snapshot whatever their size. */
+  /** When there are more incremental state snapshots (deltas) than this, they are merged into a new full snapshot whatever their size. */
   readonly mergeDeltasMax: number;
   /** This many of the newest sealed segments are not compacted, so that followers can still read their entries. */
   readonly segmentsKept: number;
@@ -40,7 +40,7 @@ export interface LogTuning {
   readonly dividedChunksMax: number;
   /** Maximum number of segment and archive files that stay open while no read uses them. */
   readonly idleFilesMax: number;
-  /** The minimum number of bytes that each range read by a retention pass counts as, because finding a range in the log takes time too. */
+  /** A retention pass charges at least this many bytes to its read budget for each range that it reads, because finding the range takes time too. */
   readonly walkedStretchBytesMin: number;
   /** Bytes that a read of log entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
   readonly entryPieceBytes: number;

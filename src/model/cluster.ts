@@ -12,10 +12,7 @@ export interface Member {
   readonly httpUrl: string;
   /** Leadership priority: among the nodes that could lead, the one with the highest value is preferred. */
   readonly priority: number;
-  /**
-   * Identifies the node's data directory: a new directory has a new incarnation. 32 hexadecimal digits; empty until the node
-   * has first connected.
-   */
+  /** The id of the node's data directory: a new directory has a new id. 32 hexadecimal digits; empty until the node has first connected. */
   readonly incarnation: string;
   /** Whether the member was a voter and lost its data. The leader makes it a voter again once it has caught up. */
   readonly isReturning: boolean;
@@ -102,8 +99,8 @@ const MEMBERSHIP_BYTES_MAX = 3800;
 const INCARNATION_CHARS = 32;
 
 /**
- * Whether a cluster membership fits into a node's Raft `state` file, even once every member has an incarnation id. Long
- * host names and URLs can make it too large.
+ * Whether a cluster membership fits into a node's Raft `state` file, even once the id of every member's data directory is
+ * filled in. Long host names and URLs can make it too large.
  */
 export function fitsStateFile(membership: Membership): boolean {
   const members = membership.members.map((member) => ({

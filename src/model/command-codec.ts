@@ -15,7 +15,7 @@ export const COMMAND = {
   topicCreated: 2,
   topicDeleted: 3,
   retentionSet: 4,
-  /** A command that states the next offset of a partition. It occurs only in saved state, never in log entries. */
+  /** A command that states the next offset of a partition. It occurs only in state snapshots, never in log entries. */
   progressed: 5,
   floorRaised: 6,
   groupCommitted: 7,
@@ -43,7 +43,7 @@ export const COMMAND = {
   groupDeleted: 19,
   /**
    * Sets a consumer group's committed offset, even to a lower one: older commits do not count. Needs feature level 2. In
-   * state snapshots and deltas it also stands for a group that was deleted and has committed again since.
+   * full and incremental state snapshots it also stands for a group that was deleted and has committed again since.
    */
   groupReset: 20,
   /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. Needs feature level 2. */
@@ -101,7 +101,7 @@ export type ControlCommand =
       readonly topicId: number;
       readonly partition: number;
       readonly nextOffset: number;
-      /** Stored bytes that the log entries covered by this snapshot or delta added to the partition. */
+      /** Stored bytes that were added to the partition by the log entries which this full or incremental snapshot covers. */
       readonly bytesAdded: number;
     }
   | {
@@ -232,7 +232,7 @@ export interface Remembered {
   timestampMs: number;
   fingerprintLow: number;
   fingerprintHigh: number;
-  /** The part of the request's outcome that the numeric fields cannot hold. Valid until its source buffer changes. */
+  /** Further bytes of an idempotent request's stored outcome, beyond its offsets and counts. Valid until their source buffer changes. */
   detail: Uint8Array;
 }
 
@@ -367,7 +367,7 @@ export class CommandCursor {
     return this.bodyStart + 16;
   }
 
-  /** Fills `outcome` from a `remembered` command; its idempotency key is `bytes[rememberedKeyStart, rememberedKeyEnd)`. */
+  /** Decodes the command that stores an idempotent request's result into `outcome`. Its key is `bytes[rememberedKeyStart, rememberedKeyEnd)`. */
   remembered(outcome: Remembered): void {
     const at = this.bodyStart;
     outcome.topicId = this.view.getUint32(at, true);

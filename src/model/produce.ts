@@ -72,7 +72,8 @@ export interface ProduceSink {
    * Reports that a produce request's records are stored, now or by an earlier request with the same idempotency key.
    * @param waiter The id that the caller passed with the request.
    * @param raftIndex Index of the log entry that holds the records; 0 for duplicates.
-   * @param synced 1 true, 0 false, -1 null. 2: committed, but not yet synced on as many nodes as the request asks for. The
+   * @param synced The reply's `synced` field: 1 true, 0 false, -1 null. 2: committed, but not yet synced on as many nodes
+   *   as the request asks for. The
    *   outcome is known, and a second call follows when these nodes have synced.
    * @param duplicate -1: no idempotency key was given; 0: first write; 1: duplicate; 2: the key was used with other content.
    */

@@ -1,4 +1,5 @@
-// One node in one process, from the opening of its data directory to its end: forms or joins a cluster, recovers, re-syncs. The
-// same class in `main.ts` and in the simulators. Invariant: the data of a single node is never moved away.
+// One node in one process, from the opening of its data directory to its end: forms or joins a cluster, recovers,
+// re-syncs. `main.ts` and the simulators use the same class. Invariant: a node without peers never moves its data to
+// `quarantine/`.
 
 export { type LiveNode, Node, type NodeOptions, type NodeTuning } from "./node.ts";

@@ -72,7 +72,7 @@ export class Node {
     return this.#live;
   }
 
-  /** Whether the caller must poll `turn`, because the node still looks for its cluster or has to open the files of a new snapshot. */
+  /** Whether the caller must keep running the node's loop (`turn`): the node still looks for its cluster, or has to open a new snapshot. */
   get isOpening(): boolean {
     return this.#forming !== undefined || this.#replaced !== undefined;
   }

@@ -199,7 +199,7 @@ const helloOf = (input: HandshakeInput, to: string): Uint8Array =>
     hello: { ...input.me, versions: input.versions, to, nonce: input.nonce },
   });
 
-/** The handshake transcript: a hash over the node ids, incarnations, cluster ids, addresses, versions and nonces of both nodes. */
+/** The handshake transcript: a hash over the node ids, data directory ids, cluster ids, addresses, versions and nonces of both nodes. */
 const transcriptOf = (dialler: Uint8Array, listener: Uint8Array): Uint8Array =>
   // The two hello messages are hashed separately: later versions may append fields, and the end of the first would then be ambiguous.
   createHash("sha256")

@@ -172,7 +172,7 @@ export class Link {
   resume(nowMs: number): void {
     if (!this.isPaused || this.isEnded) return;
     this.isPaused = false;
-    // Nothing was read during the pause, so the idle timeout starts again now.
+    // Nothing was read from the peer connection while it was paused, so its idle timeout starts again now.
     this.heardMs = nowMs;
     this.#socket?.resume();
   }

@@ -37,7 +37,7 @@ export class Peer {
   outgoing: Link | undefined;
   /** A connection that is being opened with a newer certificate, to replace `outgoing`. */
   successor: Link | undefined;
-  /** When to next try replacing `outgoing` by a connection with the new certificate. */
+  /** When to next try replacing the outgoing connection to the peer by one that uses the new TLS certificate. */
   renewAtMs = Number.POSITIVE_INFINITY;
   /** The open connection on which the peer sends to this node. */
   incoming: Link | undefined;

@@ -152,7 +152,8 @@ export class Sockets {
       hostname,
       port,
       data: link,
-      // The `handshake` handler checks the peer's certificate before anything is sent. TLS alone ignores a common name when there are other names.
+      // The `handshake` handler checks the certificate before anything is sent. TLS's own check ignores the common name if
+      // there are alternative names.
       ...(tls !== undefined && { tls: { ...tls, serverName: nodeId, rejectUnauthorized: false } }),
       socket: {
         ...this.#handlers,

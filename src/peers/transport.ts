@@ -321,8 +321,8 @@ export class ClusterTransport implements Transport {
   }
 
   /**
-   * Reports an opened or closed connection to the replica, in the next iteration of the event loop. A microtask would be too
-   * early after a failed flush: other microtasks may still use read buffers that a turn of the replica reuses.
+   * Reports an opened or closed peer connection to the replica, in the next iteration of the event loop. After a failed socket
+   * write a microtask would be too early: the replica would recycle read buffers that other microtasks may still use.
    */
   #announce(kind: "connected" | "disconnected", from: PeerHello): void {
     this.#inbox.push({ kind, from });

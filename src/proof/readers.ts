@@ -78,7 +78,7 @@ export class Reader {
     const { topic, group, ledger } = this.#task;
     const { client } = route;
     if (client === undefined) return undefined;
-    // Records that were requested before a node was killed do not show where the consumer group resumes afterwards.
+    // Only a request sent after a node was killed shows where the consumer group resumes, so note before sending whether the kill has happened.
     const isFirst = this.#isMarked;
     const committed = this.#committed;
     const asked = this.#asked;

@@ -22,7 +22,7 @@ export interface RoundReport {
   readonly partitions: readonly {
     readonly partition: number;
     readonly last_committed_offset: number | null;
-    /** The offset of a group commit that got no reply because the node was killed, and so may or may not be stored. */
+    /** The offset in a consumer group's commit that got no reply because the node was killed, and so may or may not be stored. */
     readonly commit_in_doubt: number | null;
     readonly first_consumed_offset: number;
   }[];

@@ -180,7 +180,7 @@ export class Rounds {
     return { kill, atKill, readyMs };
   }
 
-  /** Kills the replying node once enough writes are acknowledged. The other writers' requests are then still in flight. */
+  /** Once enough writes are acknowledged, kills the node that sent the last acknowledgement. The other writers' requests are then still in flight. */
   #acknowledged(url: string, sentMs: number): void {
     const kill = this.#kill;
     if (kill === undefined) return;

@@ -17,8 +17,8 @@ export type Question =
   /** Asks the node for the offset ranges to load for these SQL tables. */
   | { readonly ask: "tables"; readonly names: readonly string[] }
   /**
-   * Asks the node for a partition's records from an offset on. The body of the answer is a chunk of records. The chunk can
-   * also have the next records of other partitions, which the node comes across while it reads.
+   * Asks the node for a partition's records from an offset on. The answer can also have the next records of other partitions,
+   * which the node comes across while it reads.
    */
   | {
       readonly ask: "records";
@@ -26,7 +26,7 @@ export type Question =
       readonly source: number;
       readonly partition: number;
       readonly offset: number;
-      /** Approximate number of bytes to read from the partition, if the query process wants less than a full chunk. */
+      /** Approximate number of bytes to read from the partition, if the query process wants less than the default fetch size. */
       readonly bytes?: number;
       readonly others: readonly (readonly [partition: number, offset: number])[];
     }

@@ -71,7 +71,7 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
-  /** Frees the node's query memory a second after idle query processes are stopped, so their buffers are collected too. */
+  /** Frees the node's own query memory. Runs a second after idle query processes are stopped, so that the node's buffers for them are freed too. */
   readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   #watch: ReturnType<typeof setInterval> | undefined;
   #isStopped = false;

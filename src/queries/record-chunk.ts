@@ -14,7 +14,7 @@ export interface PartitionSlice extends RecordSlice {
   readonly partition: number;
 }
 
-/** Appends consecutive records of one partition to a chunk for a query process. */
+/** Appends consecutive records of one partition to the body of a message for a query process. */
 export function putSlice(into: ByteWriter, partition: number, slice: RecordSlice): void {
   const { bytes, start, end, baseOffset, count, timestampMs } = slice;
   const at = into.reserve(SLICE_HEADER_BYTES);
@@ -27,7 +27,7 @@ export function putSlice(into: ByteWriter, partition: number, slice: RecordSlice
   into.raw(bytes.subarray(start, end));
 }
 
-/** Splits a chunk into slices: consecutive records of one partition. The slices point into the chunk's memory. */
+/** Splits the records that a query process has fetched into slices: consecutive records of one partition. Does not copy them. */
 export function* slicesOf(chunk: Uint8Array): Iterable<PartitionSlice> {
   const view = viewOf(chunk);
   for (let at = 0; at < chunk.length; ) {

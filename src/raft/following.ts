@@ -8,7 +8,7 @@ import { commitTo, type RaftState } from "./state.ts";
 /** Handles AppendEntries on a follower (Raft figure 2): accepts entries that match its log, or tells the leader up to where the two logs can match. */
 export function takeAppend(state: RaftState, owed: Owed, message: AppendMessage): void {
   const { prevIndex, prevTerm, lastIndex } = message;
-  // The follower's committed entries equal the leader's. So this AppendEntries is stale, or the leader probes lower than it has to.
+  // This AppendEntries begins below the follower's commit index. Committed entries always match the leader's, so report a match up to that index.
   if (prevIndex < state.commitIndex) {
     answerMatch(state, owed, state.commitIndex);
     return;

@@ -85,7 +85,7 @@ export function noteSent(
   sent: { to: string; prevIndex: number; lastIndex: number; bytes: number },
 ): void {
   const progress = state.progress.get(sent.to);
-  // The follower's progress has changed since `nextAppend`. The message may or may not arrive, so it is not counted.
+  // Do not track this AppendEntries as in flight: the follower's replication state has changed since `nextAppend` allowed the message.
   if (progress === undefined || progress.isPaused || sent.prevIndex !== progress.nextIndex - 1)
     return;
   assert(sent.lastIndex <= state.lastIndex, `There is no entry ${sent.lastIndex} to send yet`);
@@ -108,12 +108,12 @@ export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply
     return;
   }
   if (reply.index > state.lastIndex) return;
-  // A follower's reply that reports no progress still ends probing: it confirms up to where its log matches the leader's.
+  // While the leader probes for the follower's matching index, a reply that only confirms the known index still ends the search.
   const isFound = reply.index === progress.matchIndex && progress.state === "probe";
   if (!progress.advance(reply.index) && !isFound) return;
   if (progress.state === "replicate") progress.freeInflights();
   else if (progress.state === "probe") progress.becomeReplicate();
-  // The follower may have installed a different snapshot than the last one offered. The leader's log still has all entries after that snapshot.
+  // Resume replication if the log has all entries that the follower needs, even if it installed another snapshot than the last one offered.
   else if (progress.matchIndex >= state.compactedIndex) progress.becomeReplicate();
   // The follower installed the snapshot, but the log has since been compacted past it: another snapshot is needed.
   else if (progress.matchIndex >= progress.pendingSnapshot) progress.becomeProbe();
@@ -122,8 +122,8 @@ export function takeAppendReply(state: RaftState, owed: Owed, reply: AppendReply
 }
 
 function takeRejection(state: RaftState, progress: Progress, reply: AppendReply): void {
-  // The follower's rejection hints up to where its log can match the leader's at most, judging by its own terms. The
-  // leader's terms may lower that index further.
+  // A follower's rejection includes the highest index at which its log can match the leader's. The leader compares the term
+  // there with its own log, which may lower that index further.
   const hint =
     reply.hintTerm > 0
       ? state.terms.highestMatch(reply.hintIndex, reply.hintTerm).index

@@ -50,7 +50,7 @@ export function becomeLeader(state: RaftState, owed: Owed): void {
   state.role = "leader";
   state.leaderId = state.nodeId;
   state.termStartIndex = state.lastIndex + 1;
-  // The new leader's log may hold a membership change that is not known to be committed.
+  // The new leader's log may hold an uncommitted membership change, so allow no further change until the whole present log is applied.
   state.pendingConfigurationIndex = state.lastIndex;
   trackMembers(state, state.lastIndex + 1, false);
   const own = state.progress.get(state.nodeId);

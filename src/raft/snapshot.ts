@@ -1,4 +1,4 @@
-// Snapshots, for a follower that needs entries which the leader's log no longer has. The driver transfers the files. This
+// Snapshots, for a follower that needs entries which the leader's log no longer has. Raft's caller transfers the files. This
 // file tracks that a transfer is in progress, and what the follower's log is after it.
 
 import { assert } from "../lib/assert.ts";

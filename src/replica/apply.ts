@@ -139,7 +139,7 @@ export class UnappliedEntries {
     return count === 0 ? undefined : chainOf(this.#header);
   }
 
-  /** For a log truncation at `index`: the first entry to remove, and the last entry to keep (`applied` if that entry is already applied). */
+  /** For a log truncation at `index`: the first entry to remove, and the last entry to keep, which may be the last applied entry (`applied`). */
   cutAt(index: number, applied: ChainEnd): { readonly first: SealedEntry; readonly end: ChainEnd } {
     const at = this.#at(index);
     const first = this.#entries[at];

@@ -79,7 +79,7 @@ export class Batcher {
   #records = 0;
   #chunks: OpenChunk[] = [];
   readonly #chunkOf = new Map<number, number>();
-  /** `[chunk, start, end, …]`: byte ranges of the entry's records in order of arrival, each with its partition's batch. */
+  /** Triples of batch number, start and end: byte ranges of the log entry's records in order of arrival, each with its partition's batch. */
   #runs: number[] = [];
   readonly #commands = new ByteWriter(4096);
   #commandCount = 0;
@@ -89,7 +89,7 @@ export class Batcher {
   /**
    * @param options.chain The last entry of the log.
    * @param options.writeBytesMax Maximum size of a disk write: what a new segment can hold.
-   * @param options.entryDataBytesMax An entry is closed at this many bytes, or after one request that is larger.
+   * @param options.entryDataBytesMax A log entry takes no more requests at this many bytes. One larger request still fits.
    * @param options.now Returns the timestamp for a new entry.
    */
   constructor(options: {

@@ -99,7 +99,7 @@ export class Followers {
     const lastIndex = span === undefined ? prevIndex : span.lastIndex;
     const parts = [encodeRaft(makeAppend(raft, to, prevIndex, lastIndex), clock.wallMs())];
     for (const { bytes, start, end } of span?.slices ?? []) parts.push(bytes.subarray(start, end));
-    // All AppendEntries messages use one send priority, so that they stay in order: an empty one refers to the entries before it.
+    // All AppendEntries messages use one send priority, so that they stay in order: one without entries must not overtake earlier entries.
     if (!transport.send(to, "bulk", parts)) return false;
     this.#consensus.drive({ kind: "sent", to, prevIndex, lastIndex, bytes: span?.bytes ?? 0 });
     return true;

@@ -6,7 +6,7 @@ import type { UnappliedEntries } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
 import type { PeerAddress } from "./ports.ts";
 
-/** Bytes that a log write needs besides a request's data: write frame, entry header, one chunk command, one key, padding. */
+/** Bytes that a log write needs besides a request's data: write header, entry header, one batch descriptor, one idempotency key, padding. */
 const ENTRY_OVERHEAD_BYTES = 1024;
 
 const NOT_READY = refuse("not_ready", "The node is not ready to take writes");

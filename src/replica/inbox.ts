@@ -132,7 +132,7 @@ export class Inbox {
 
 const isCandidacy = ({ kind }: RaftMessage): boolean => kind === "vote" || kind === "preVote";
 
-/** Whether a Raft message is a vote or an acknowledgement. These count only if the membership lists the sender's incarnation (data id). */
+/** Whether a Raft message is a vote or an acknowledgement. These count only if the membership lists the id of the sender's data directory. */
 const isCounted = ({ kind }: RaftMessage): boolean =>
   kind === "appendReply" ||
   kind === "heartbeatReply" ||

@@ -10,13 +10,13 @@ import type { PeerAddress, PeerHello } from "./ports.ts";
 
 /** Tracks each member's incarnation (the id of its copy of the data), to detect members that have lost data. */
 export class Incarnations {
-  /** Whether a peer has reported that this node no longer has entries which it once acknowledged. The node then needs a new incarnation id. */
+  /** Whether a peer has reported that this node no longer has entries which it once acknowledged. Its data directory then needs a new id. */
   isOldCopy = false;
   readonly #consensus: Consensus;
   readonly #addresses: readonly PeerAddress[];
   /** The incarnation (data directory id) of each member, by node id, according to the current membership. */
   readonly #known = new Map<string, string>();
-  /** Epoch of the last cluster membership that listed this node. 0: that was before its start. Infinity: it is a new node. */
+  /** Version number of the last cluster membership that listed this node. 0: it was last listed before this process started. Infinity: a new node. */
   #listedEpoch: number;
   /** Epoch (version number) of the newest membership that a peer has sent and that does not include this node. */
   #removedEpoch = 0;
@@ -60,7 +60,7 @@ export class Incarnations {
     );
   }
 
-  /** Whether the peer runs on an old copy of its data directory. It must not be elected: its own vote may be its second vote in that term. */
+  /** Whether the peer runs on an old copy of its data directory. It must not be elected: it may have forgotten a vote, and vote twice in a term. */
   isOld(from: PeerHello): boolean {
     return this.#consensus.positions.lostBy(from) !== undefined;
   }
@@ -126,7 +126,8 @@ export class Incarnations {
     const { durableCommit, tuning } = this.#consensus;
     this.noteAcknowledged();
     const isDue = now - this.#toldMs >= tuning.positionTellMs;
-    // Report a new durable index at once: otherwise only the leader knows it, and its successor could not detect stale data.
+    // Tell all members a new durable index at once: otherwise a later leader could not detect that this node restarted
+    // from an old copy of its data.
     if (isDue || durableCommit > this.#toldIndex) this.#sendPositions(durableCommit);
     this.#toldIndex = durableCommit;
     if (!isDue) return;

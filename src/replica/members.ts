@@ -1,6 +1,6 @@
 // Changes the membership of the cluster, on the leader. There is one change at a time, and each is a log entry that states the
 // complete new membership. Some changes are requested by a client. Others the leader makes by itself: a node that lost its data
-// becomes a learner under its new incarnation, is re-synced, and becomes a voter again.
+// becomes a learner under the id of its new data directory, is re-synced, and becomes a voter again.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
 import {
@@ -98,7 +98,7 @@ export class Members {
           ? changeSimply(membership, [{ kind: "addLearner", nodeId }])
           : succeed(membership);
       if (!changed.ok) return false;
-      // Reset the member's replication progress. `met` does so too, but is not called for connections that this node opened.
+      // Reset the member's replication progress. The handler for incoming connections does so too, but misses connections that this node opened.
       this.#consensus.forget(nodeId);
       if (isKnown) this.#consensus.logger.warn("member_returned_empty", { node: nodeId });
       const met = withMember({ ...membership, ...changed.value }, nodeId, {
@@ -186,7 +186,7 @@ export class Members {
   add(request: {
     readonly nodeId: string;
     readonly address: string;
-    /** Base URL of the node's HTTP API. Default: its peer port plus one, until the node reports its own URL. */
+    /** Base URL of the node's HTTP API. Until the node reports its own URL, the default is its peer address with the port raised by one. */
     readonly httpUrl?: string | undefined;
     readonly priority?: number | undefined;
   }): Promise<Result<Changed & { readonly isVoter: boolean }, Refusal>> {
@@ -243,7 +243,7 @@ export class Members {
       const missing = this.missing(nodeId);
       if (missing !== undefined)
         return fail(refuse("not_ready", `Node ${nodeId} cannot vote yet: ${missing}`));
-      // The client's request replaces the promotion that the leader would have made by itself.
+      // A client promotes this member to voter, so clear `isReturning`, which would make the leader promote it automatically.
       const asked = withMember(membership, nodeId, { isReturning: false });
       return this.#changed(asked, [{ kind: "addVoter", nodeId }]);
     });

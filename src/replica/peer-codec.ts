@@ -44,7 +44,7 @@ export type ControlMessage =
   | { readonly kind: "full" }
   /** Control message: the sender's log is committed and durable up to `index`. */
   | { readonly kind: "position"; readonly index: number }
-  /** Control message: the receiver, under this incarnation id, had acknowledged log entries up to `index`, and no longer has them. */
+  /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
 
 /** A decoded message from a peer, with the sender's wall clock time. */

@@ -27,7 +27,7 @@ export interface PeerHello {
   /** The node's last durable log index when it connected; undefined for version 0.1.0, which does not send it. */
   readonly lastIndex?: number | undefined;
   /**
-   * Whether this peer connection replaces one that is still open, to use a new certificate. `lastIndex` may then be out of
+   * Whether this peer connection replaces one that is still open, to use a new certificate. The log index in the handshake may then be out of
    * date: the old connection carries acknowledgements during the handshake.
    */
   readonly isRenewal?: boolean | undefined;

@@ -40,7 +40,7 @@ export class PeerPositions {
 
   /** Called when a member has connected. If its log now ends before the index that it had once reached, returns that index; otherwise undefined. */
   met({ nodeId, incarnation, lastIndex, isRenewal }: PeerHello): number | undefined {
-    // A member that renews an open connection has not restarted: its log was checked when that connection began.
+    // A member that only replaces an open connection has not restarted: its last log index was checked when the old connection began.
     if (isRenewal === true) return undefined;
     const known = this.#positions.get(nodeId);
     if (lastIndex === undefined || known?.incarnation !== incarnation) return undefined;

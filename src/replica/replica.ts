@@ -95,7 +95,7 @@ export class Replica {
   elections = 0;
   /** Callbacks to the broker, which installs them. */
   events: ReplicaEvents = { lost: ignore, tick: ignore, topicChanged: ignore };
-  /** Called when this replica's log files were replaced or got a new incarnation id: the caller must open a new replica on them. */
+  /** Called when this replica's log files were replaced, or its data directory got a new id: the caller must open a new replica. */
   onReplaced: () => void = ignore;
   readonly #options: ReplicaOptions;
   readonly #applier: Applier;
@@ -197,7 +197,7 @@ export class Replica {
     };
     log.reader.buffers.onRetire = () => consensus.wantTurn();
     this.disk.onWake = () => consensus.wantTurn();
-    // Messages from peers are handled at once: a read on a follower must not overtake a commit that has arrived.
+    // Handle messages from peers at once: a follower must not answer a read before it has processed a commit index that has already arrived.
     consensus.transport.onWake = () => this.turn();
     consensus.transport.introduce(this.self, () => log.syncedIndex);
     if (this.isListOther) {
@@ -384,7 +384,7 @@ export class Replica {
     this.#reportApplied();
     const isFenced = this.#incarnations.isOldCopy || !isMember(membership, this.self);
     if (isFenced !== this.raft.isFenced) consensus.drive({ kind: "fence", isFenced });
-    // The members send nothing more to a removed node, so its reads would become stale without notice.
+    // A node that was removed from the cluster stops serving reads: it gets no more log entries, so its data would silently become stale.
     if (this.isRemoved) this.gate.isReady = false;
     this.logger.info("membership", {
       index,

@@ -26,7 +26,7 @@ export class Transfers {
     this.#writes = writes;
   }
 
-  /** Called when this node has become the leader. It stays the leader for a while, even if the previous leader has a higher priority. */
+  /** Called when this node has become the leader. Starts the period in which it does not hand leadership to a node of higher priority. */
   lead(): void {
     this.#lastMs = this.#consensus.clock.monotonicMs();
   }
@@ -64,7 +64,7 @@ export class Transfers {
           progress !== undefined &&
           isHeard(progress) &&
           progress.matchIndex === raft.lastIndex &&
-          // A node with a full disk would accept no records, and would hand leadership back.
+          // Do not transfer leadership to a node with a full disk: it would accept no records, and would hand leadership back.
           !this.#isFull(nodeId)
         );
       })
@@ -120,7 +120,7 @@ export class Transfers {
 
   /**
    * Transfers leadership to a voter because this node's disk is full or does not respond. Entries that cannot be written to this
-   * disk cannot be sent either. If there are any, the voter starts its election at once, without them.
+   * disk cannot be replicated either. If such entries exist, the voter starts its election at once instead of waiting for them.
    */
   #giveUp(to: string): void {
     const { clock, log, raft } = this.#consensus;
@@ -200,8 +200,8 @@ export class Transfers {
 }
 
 /**
- * Whether the leader has heard from a member lately. The leader clears `isActive` of all members at each quorum check, so
- * a healthy member may be inactive at this moment.
+ * Whether the leader has heard from a member lately. A member that is being replicated to counts too: each quorum check
+ * clears `isActive` of all members, so that flag alone may miss a healthy one.
  */
 export const isHeard = ({ isActive, state }: { isActive: boolean; state: string }): boolean =>
   isActive || state === "replicate";

@@ -40,7 +40,10 @@ export interface ReplicaTuning {
   readonly readsMax: number;
   /** Milliseconds after which an unconfirmed linearizable read repeats its ReadIndex request. */
   readonly readAgainMs: number;
-  /** Timeout for a quorum to confirm leadership before a request is refused. After it, the client gets a different error. */
+  /**
+   * Milliseconds that a leader waits for a quorum to confirm its leadership before it answers from its current state, for
+   * example with a rejection. On timeout, the client gets a "not leader" or "not ready" error instead.
+   */
   readonly confirmTimeoutMs: number;
   /** Milliseconds after which a starting node asks the leader for its commit index again. */
   readonly readyTimeoutMs: number;

@@ -17,7 +17,7 @@ export class TurnWatch {
   readonly #logger: Logger;
   readonly #tuning: ReplicaTuning;
   readonly #trace: LoopTrace;
-  /** Nesting depth of timed sections: a timer tick ends by running an iteration of the replica's loop. */
+  /** Nesting depth of timed sections. They nest because a timer tick, which is timed, ends by running a timed iteration of the replica's loop. */
   #depth = 0;
   #startMs = 0;
   #partMs = 0;

@@ -280,7 +280,7 @@ export class EntryCallbacks {
   }
 }
 
-/** Readers that wait for a record of a partition, by partition key. Other wait keys stand for a new topic, or for changes of a namespace. */
+/** Long-polling readers, grouped by what they wait for: a record in a partition, a new topic, or a change in a key-value namespace. */
 export class WaitingReaders {
   readonly #byPartition = new Map<number, Set<WaitingReader>>();
   #granted: WaitingReader[] = [];

@@ -106,7 +106,7 @@ export class Writes {
     const { clock, log, raft } = this.#consensus;
     const { batcher } = this;
     if (!log.isIdle || batcher.isEmpty) return;
-    // A Raft term must be durable before its log entries are: recovery would otherwise conclude that a vote was lost.
+    // A Raft term must be durable before its log entries are: recovery takes a log with a higher term than the saved one as a sign of a lost vote.
     if (!raft.isStateSaved) return;
     // Only client requests wait to be batched. Log entries from a leader are written without delay.
     if (isOpen && batcher.queue.length === 0 && this.#gathering.isOn(batcher.added, clock)) {
@@ -169,7 +169,7 @@ export class Writes {
 /**
  * Group commit: decides at each pass of the event loop whether a disk write waits for requests that are still arriving. A
  * write of many requests costs little more than a write of one, and each write takes as much processor time as ten
- * requests. No timer runs. `added` is the number of requests since startup.
+ * requests. No timer runs. The methods' `added` parameter is the number of requests since startup.
  */
 export class Gathering {
   #seen = 0;
@@ -210,7 +210,7 @@ export class Gathering {
     this.#submitted = added;
   }
 
-  /** Called when a disk write is durable. Its clients are answered and may send again, and other clients have sent requests meanwhile. */
+  /** Called when a disk write is durable. The next group commit expects one request per client just answered, plus those that arrived meanwhile. */
   synced(added: number): void {
     this.#expected = this.#inFlight + added - this.#submitted;
   }

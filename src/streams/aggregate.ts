@@ -113,7 +113,7 @@ interface Group {
   readonly sessions: Cell[];
 }
 
-/** Approximate bytes of an aggregation's group, of its state in one window, and of an accumulator: measured with 100,000 of each. */
+/** Approximate memory in bytes of an aggregation's group, of its state in one window, and of an accumulator. Measured with 100,000 of each. */
 const GROUP_BYTES = 400;
 const CELL_BYTES = 200;
 const ACCUMULATOR_BYTES = 200;

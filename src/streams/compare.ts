@@ -135,7 +135,7 @@ export function markOf(value: Value): string {
   const number = numberOf(value) ?? (typeof value === "string" ? timeInText(value) : undefined);
   if (number !== undefined) return `n${digitsOf(number)}`;
   if (typeof value === "string") return `s${value}`;
-  // All objects share one hash key, because numbers in them compare by value. `equals` then decides whether they match.
+  // All objects share one hash key: equal objects may spell their numbers differently, so their text cannot be the key. `equals` tells them apart.
   return typeof value === "object" ? "o" : String(value);
 }
 

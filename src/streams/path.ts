@@ -104,7 +104,7 @@ export function compilePaths(
   return succeed(reads);
 }
 
-/** The refusal of an invalid part of a query. `rule` continues a sentence that begins with "it". */
+/** Creates the error for an invalid query parameter. `rule` completes the message "Parameter ... is not valid: it ...". */
 export const invalid = (parameter: string, rule: string): Refusal =>
   refuse("invalid_parameter", `Parameter ${parameter} is not valid: it ${rule}`, { parameter });
 

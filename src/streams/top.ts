@@ -1,6 +1,6 @@
 // Top-k selection: keeps the items that sort first, in a heap whose root is the kept item that sorts last.
 
-/** Number of items taken from the heap before the generator yields to other work: some ten microseconds. */
+/** Number of items taken from the heap before the generator yields to other work. That many take tens of microseconds. */
 const STEPS_PER_YIELD = 256;
 
 /** A top-k heap: keeps the `max` items that sort first. */

@@ -200,7 +200,7 @@ export class GroupTable {
       yield { group: decodeText(name), partition, committedOffset };
   }
 
-  /** Iterates over a topic's consumer groups as `of` does, but leaves their names as bytes. */
+  /** Iterates over a topic's consumer groups in sorted order, without decoding their names from bytes. */
   *slots(topicId: number, after?: Uint8Array): Iterable<GroupSlot> {
     const topic = this.#topics.get(topicId);
     if (topic !== undefined)

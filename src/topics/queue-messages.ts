@@ -58,7 +58,7 @@ export class QueueMessages {
     return this.heap.due(nowMs, max).map((address) => this.#table.read(address));
   }
 
-  /** Hides a queue message from `ready` until `untilMs`, or until the message changes. This is not replicated state. */
+  /** Hides a queue message from lease requests until `untilMs`, or until the message changes. This is not replicated state. */
   postpone({ partition, offset }: HeldMessage, untilMs: number): void {
     const address = this.#table.find(this.#queueId, partition, offset);
     this.heap.remove(this.#table.placeOf(address));

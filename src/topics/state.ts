@@ -31,7 +31,7 @@ export type WriteMode = (typeof WRITE_MODES)[number];
 export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode);
 
 /**
- * A topic and its partitions; the arrays have one element per partition. In a rocket topic both `startOffset` and
+ * A topic and its partitions; the arrays have one element per partition. In an in-memory ("rocket") topic both `startOffset` and
  * `nextOffset` are the end of the reserved offsets, because its records are only in the leader's memory and not in the log.
  */
 export interface Topic {
@@ -202,7 +202,7 @@ export class TopicsState {
     }
   }
 
-  /** Loads one item from a state snapshot (base) or a state delta file. Items of deleted topics are skipped. */
+  /** Loads one item from a full or incremental snapshot of the state. Items of deleted topics are skipped. */
   fold(item: CommandCursor): void {
     const isOfTopic =
       item.kind === COMMAND.progressed ||
@@ -218,7 +218,7 @@ export class TopicsState {
   #remember(command: CommandCursor): void {
     const outcome = this.#outcome;
     command.remembered(outcome);
-    // Expired idempotency keys are evicted first. The leader ignored them too, so the log may have the same key a second time.
+    // Evict expired idempotency keys before adding this one. The leader ignores expired keys, so the log may contain the same key again.
     const expiredMs = outcome.timestampMs - this.idempotencyTtlMs;
     this.keys.trim(Number.MAX_SAFE_INTEGER, expiredMs);
     this.keys.add(
@@ -312,7 +312,7 @@ export class TopicsState {
    */
   #reserve(command: Extract<ControlCommand, { kind: "rocketReserved" }>): void {
     const topic = this.#byId.get(command.topicId);
-    // The rocket topic was deleted before this reservation of offsets was applied.
+    // The in-memory topic was deleted before this reservation of offsets was applied.
     if (topic === undefined) return;
     const { partition, reservedEnd } = command;
     assert(
@@ -340,7 +340,7 @@ export class TopicsState {
   #create(command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic {
     const known = this.#byId.get(command.topicId);
     if (known !== undefined) {
-      // A base snapshot and the delta after it may both contain the same topic. The number of partitions never decreases.
+      // A full snapshot and the incremental one after it may both contain the same topic. The number of partitions never decreases.
       const added = command.partitions - known.partitions;
       if (added <= 0) return known;
       addPartitions(known, command.partitions);

@@ -57,7 +57,7 @@ export function differencesOf(
     .filter(({ present, asked: wanted }) => wanted !== undefined && wanted !== present);
 }
 
-/** The refusal of a strict request to create a topic that exists with other settings. */
+/** The error for a request to create a topic that exists with other settings, if the request demands matching settings (`isStrict`). */
 export function topicExists(name: string, differences: readonly Difference[]): Refusal {
   const texts = differences.map(
     ({ setting, present, asked }) => `${setting} ${present}, not ${asked}`,

@@ -8,7 +8,7 @@ export interface TopicsTuning {
   readonly groupPageBytes: number;
   /** Maximum number of entries in one block of a topic's sorted list of consumer groups. At least 2. */
   readonly groupBlockAddressesMax: number;
-  /** Number of stored consumer groups that each change frees or moves, so that memory shrinks when groups are deleted. At least 4. */
+  /** Number of stored consumer groups freed or moved at each offset commit or group deletion, to release deleted groups' memory. At least 4. */
   readonly groupsSweptPerChange: number;
   /** Bytes of a memory page for idempotency keys. A key must fit with its outcome. */
   readonly keyPageBytes: number;

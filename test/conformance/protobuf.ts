@@ -22,7 +22,7 @@ const registries = [
   await load("google/protobuf/test_messages_proto3.proto"),
 ];
 
-/** Whether to print JSON as query results do: `.proto` field names, 64-bit integers as numbers. Both fail conformance tests. */
+/** Whether to print JSON as in query results, with `.proto` field names and 64-bit integers as numbers. Conformance tests reject both. */
 const isShown = process.argv.includes("--as-rows");
 const viewer = new MessageViewer(protocol);
 

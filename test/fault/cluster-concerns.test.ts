@@ -111,7 +111,7 @@ const CONFIGURED = [
     oneAway: "200 false",
     twoAway: "504 timeout unknown",
   },
-  // A write concern below the majority counts as the majority.
+  // If the write concern (the number of nodes that must sync a write) is less than a majority, a majority is required anyway.
   {
     concern: { RF_HA_WRITE_CONCERN: "2" },
     nodes: 5,

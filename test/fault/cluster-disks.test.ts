@@ -18,7 +18,7 @@ import { SMALL_SEGMENTS } from "../support/process/node.ts";
 
 setDefaultTimeout(300_000);
 const TOPIC = "disks";
-/** A small volume reserves an eighth of its size, and three segments exist from the start. */
+/** Size of the volume that the test fills. The node keeps an eighth of it in reserve, and has three segments from the start. */
 const FULL_DISK_MIB = 160;
 const FOREIGN_MIB = 145;
 const FROZEN_DISK_MIB = 768;

@@ -204,7 +204,7 @@ test("a member that starts on an old copy of its data learns this, even after al
   await follower.kill();
   follower.wipe();
   cpSync(copy, follower.dataDir, { recursive: true });
-  // The restarted leader knows only what it has saved. The third node stays offline, so it cannot re-sync the follower.
+  // Restart the leader, so that it knows only the follower's log position that it saved. Stop the third node, so it cannot re-sync the follower.
   const third = cluster.nodes.find((node) => node !== leader && node !== follower);
   await leader.kill("SIGTERM");
   await third?.kill("SIGTERM");

@@ -27,7 +27,7 @@ import { call, createTopic, metrics, produce, readAll } from "../support/process
 setDefaultTimeout(300_000);
 const TOPIC = "damage";
 const RECORDS = 50;
-/** Retry limit: on a busy machine, the node may mark its last write as synced (the idle frame) before it is killed. */
+/** Retry limit for killing a node before it marks its last write as synced. On a busy machine, the kill may come too late. */
 const PROOF_ATTEMPTS = 20;
 const ENTRY_HEADER_BYTES = 56;
 
@@ -41,7 +41,7 @@ async function write(node: RunningNode, count: number, bytes: number): Promise<v
 }
 
 /**
- * Kills a node right after a reply, and retries until no later write frame in the log marks the last write as synced. The
+ * Kills a node right after a reply, and retries until the log has no later marker that the last write is synced. The
  * node's next start must then treat that write as possibly torn.
  */
 async function killBeforeProof(dataDir: string): Promise<{

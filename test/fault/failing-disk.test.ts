@@ -14,7 +14,7 @@ import { call, createTopic, metrics, produce } from "../support/process/node-cli
 
 const TOPIC = "failing";
 
-/** Waits until an idle node has stopped writing. A write may need a disk read, so failing reads could also break it. */
+/** Waits until an idle node has stopped writing. A write may need a disk read, so read errors injected earlier could also fail a write. */
 async function isAtRest(url: string): Promise<void> {
   const writes = async (): Promise<number> =>
     (await metrics(url, ["ayder_log_write_bytes_count"]))[0] ?? 0;

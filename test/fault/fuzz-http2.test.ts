@@ -12,7 +12,7 @@ const STORIES = Number(FUZZ_STORIES);
 setDefaultTimeout(240_000 + STORIES * 40);
 /** Allowed growth of the fuzzed node's memory while its caches fill up. */
 const GROWTH_MIB_MAX = 150;
-/** Limit for the node's peak memory: a streaming read that the client ignores uses 128 KiB, and a connection can have 256. */
+/** Limit for the node's peak memory. Each streamed reply that the client does not read uses 128 KiB, and a connection can have 256 streams. */
 const PEAK_MIB_MAX = 1024;
 const DESCRIPTORS_MAX = 20;
 

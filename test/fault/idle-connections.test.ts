@@ -1,5 +1,5 @@
-// Idle connections use little memory and do not delay others. `IDLE_CONNECTIONS=19000` needs a third more file
-// descriptors.
+// Tests that idle connections use little memory and do not delay others. With `IDLE_CONNECTIONS=19000`, the file
+// descriptor limit must be a third higher than that number.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";

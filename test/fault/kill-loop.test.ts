@@ -26,7 +26,7 @@ const SETTINGS: readonly Readonly<Record<string, string>>[] = [
   ...[SMALL_SEGMENTS, SMALL_SEGMENTS, WORKER, SMALL_SEGMENTS, { RF_SEGMENT_BYTES: "17825792" }],
   ...[SMALL_SEGMENTS, {}],
 ];
-/** Counts the data directory's files by kind. A state snapshot (base file) shows that delta files were merged. */
+/** Counts the data directory's files by kind. A full state snapshot (base file) shows that incremental snapshots were merged. */
 function filesByKind(dataDir: string): string {
   const kinds = new Map<string, number>();
   for (const name of readdirSync(dataDir)) {

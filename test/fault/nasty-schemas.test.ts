@@ -178,7 +178,7 @@ test("by default a query leaves out a record with too many values, and says why"
   }
 });
 
-/** Requests that read many records, each of which is just within the limits. */
+/** Queries that read many records, where each record is just within the limits for decoding. */
 const MANY: readonly (readonly [kind: Kind, request: (source: object) => object])[] = [
   ["query", (source) => ({ source, unnest: "f", aggregate: { measures: [{ op: "count" }] } })],
   ["query", (source) => ({ source, aggregate: { measures: [{ op: "distinct", field: "f" }] } })],
@@ -224,7 +224,7 @@ test("a complete reply arrives as a whole, although its client reads on after th
   await storeLists("rows", 100);
   const source = { topic: "rows", decode: LIST };
   const body = JSON.stringify({ source, transform: { left_fields: [], emit_rows: 100 } });
-  // The query's timeout is only a starting value: a busy machine needs more time for the same query.
+  // Double the query's timeout until it suffices: a busy machine needs more time for the same query.
   let timeoutMs = 1000;
   let socket = await begin(body, timeoutMs);
   while (socket === undefined) {

@@ -1,4 +1,4 @@
-// Keeps the path of a produce request short enough to read: traces a single node while it takes one record after another.
+// Checks that a produce request runs through few source files, to keep the code readable. Traces the calls of a single node during writes.
 
 import { afterAll, expect, test } from "bun:test";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
@@ -16,7 +16,7 @@ const usualFiles = (counts: Record<string, number>): string[] =>
 test("a produce request passes at most 34 files besides 8 of lib and model, and no call leads back into a file", async () => {
   await using node = await startNode({
     dataDir: directory.path,
-    // A small segment is preallocated before the trace begins. Without timers, the watchdog would take the node for stalled.
+    // Use small segments, so that preallocation ends before tracing begins. Disable the stall watchdog, because tracing stops all timers.
     env: { ...SMALL_SEGMENTS, RF_STALL_MS_MAX: "0" },
     program: [process.execPath, "--preload", "./test/support/process/call-trace.ts", "src/main.ts"],
   });

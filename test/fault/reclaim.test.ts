@@ -145,7 +145,7 @@ test("retention by age removes no younger records after a restart, and retention
   await using node = await startNode({ dataDir, env: ENV });
   const aged = await readAll(node.url, "aged", 0);
   expect(aged.map(({ value }) => value)).toEqual(Array.from({ length: 10 }, (_, i) => `aged ${i}`));
-  // The first log file contained the command that created the topic. Retention never removes the newest records.
+  // The topic must survive the deletion of the log file that recorded its creation. Retention must have kept its newest batch.
   const from = await startOffset(node.url, "sized");
   expect(from).toBe(9 * BATCH_RECORDS);
   const pages: string[] = [];

@@ -39,7 +39,7 @@ test.if(canTrace && hasUring)(
     await using node = await startNode({ dataDir, env: { RF_DISK: "uring" } });
     const { url, pid } = node;
     await createTopic(url, TOPIC, 4);
-    // Preallocating the spare segment needs many writes and syncs.
+    // Wait until the next log segment is preallocated, because its many writes and syncs would distort the counts.
     await waitUntil("the spare is ready", () => preparedSegments(dataDir) === 2);
     const rows: { connections: number; perSync: number; [figure: string]: number }[] = [];
 
@@ -64,7 +64,7 @@ test.if(canTrace && hasUring)(
         blocking,
       });
 
-      // Allow one extra sync: at each measurement, the node may be writing the empty frame that it appends to the log when idle.
+      // Allow one extra sync: at each measurement, the idle node may be appending the log marker that its last write is synced.
       expect(Math.abs(syncs - writes)).toBeLessThanOrEqual(1);
       expect(blocking).toBeLessThanOrEqual(STRAY_CALLS_MAX);
       // Allow a small difference: strace attaches shortly after the first measurement, and detaches shortly before the last one.

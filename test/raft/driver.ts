@@ -276,7 +276,7 @@ export class Driver {
     this.step({ kind: "compacted", index });
   }
 
-  /** The saved commit index must not exceed the durable index: after a crash, truncated entries could count as committed. */
+  /** The commit index to save, capped at the durable index. Otherwise truncated entries that reappear after a crash could count as committed. */
   get #storableCommit(): number {
     return Math.min(this.state.commitIndex, this.state.durableIndex);
   }

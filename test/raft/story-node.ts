@@ -187,8 +187,8 @@ export class StoryNode {
     const promises = this.#describePromises();
     const { term, vote } = this.state;
     const isPromised = !this.state.isStateSaved;
-    // A candidate's own vote counts only at the end of this `Ready` batch, but messages that waited for the saved term and vote
-    // are sent in this batch.
+    // Save term and vote now, so that the messages waiting for that are in this batch of Raft output (etcd's `Ready`). A
+    // candidate's own vote counts only at the end of the batch.
     this.#isElecting = true;
     const isElected =
       isPromised && this.step({ kind: "stateSaved", term, vote }).becameLeader === true;
@@ -245,7 +245,7 @@ export class StoryNode {
     const persist = (): void => {
       this.step({ kind: "persisted", index: last.index, term: last.term });
     };
-    // A leader learns of its completed write by a message from its own disk. A follower now sends its delayed acknowledgements.
+    // After a disk write, a leader sends itself a message that the write is durable. A follower sends the acknowledgements that it held back.
     if (this.state.role === "leader")
       send({ from: this.id, to: this.id, entries: [], own: persist });
     else {

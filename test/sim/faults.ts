@@ -115,8 +115,8 @@ export class Faults {
   }
 
   /**
-   * Damages one synced sector of a file that the node needs. Damages only sectors that a later sector proves to be
-   * durable: if the last write and its frame share a sector, the node cannot distinguish damage from a torn write.
+   * Corrupts one synced sector of a file that the node needs, but only if a later sector proves that it was synced. If a
+   * write and the marker that it is synced share a sector, the node cannot distinguish corruption from a torn write.
    */
   #rot(): void {
     const { node, disk } = this.#world;
@@ -137,7 +137,7 @@ export class Faults {
     this.#isRotWanted = false;
   }
 
-  /** End of the part of a segment that later sectors prove to be durable. */
+  /** End of the part of a log segment in which damage cannot pass for a torn write, because later sectors record that it was synced. */
   #coveredEnd(node: Node, name: string): number | undefined {
     const { log, raft } = node.replica;
     const segment = log.segments.all().find(({ sequence }) => fileName(sequence, "log") === name);

@@ -1,5 +1,5 @@
 // Planted bugs, to prove that the simulation finds them. The production code has no switches for them: the simulated disk
-// or medium behaves incorrectly, or this file replaces parts of the node.
+// or file system behaves incorrectly, or this file replaces parts of the node.
 
 import type { Prng } from "../../src/lib/prng.ts";
 import { fileName } from "../../src/log/format/files.ts";

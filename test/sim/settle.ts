@@ -175,8 +175,8 @@ function settlePartition(
       (candidate) =>
         candidate.contentId === id &&
         candidate.fate === "unknown" &&
-        // Offsets follow the order of the requests. So skip an earlier request with the same idempotency key, which may have got
-        // its reply.
+        // Offsets follow the order of the requests, so a record cannot come from an earlier request than the record before
+        // it. Such a request may have the same content, because retries repeat it.
         candidate.id > (kept.at(-1)?.write.id ?? 0) &&
         candidate.topicId === topic.id &&
         (candidate.asked < 0 || candidate.asked === partition) &&

@@ -147,7 +147,7 @@ const LOG: Choices<LogTuning> = {
   reclaimSourcesMax: [1, 2],
   reclaimAgainMs: [0, 500],
   rangesPerStepMax: [1, 3],
-  // One read from a segment file must cover a write's frame and the header of a log entry.
+  // One read from a segment file must be large enough for the header of a disk write and the header of its first log entry.
   readPieceBytes: [500, 4000],
   chunkBlockBytes: [1, 100],
   readBuffersKept: [0, 1],

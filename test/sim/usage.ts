@@ -62,7 +62,7 @@ const { forExpired, sweep } = KvState.prototype;
 
 /**
  * Plants a bug in the simulation of typical use:
- * - `floor_ignored`: the leader continues the versions of a deleted key, although those of its namespace are higher.
+ * - `floor_ignored`: the leader gives a recreated key a version below the minimum version of its namespace.
  * - `pass_ends_early`: retention checks only the first partitions of a topic.
  * - `deleted_keys_kept`: the node never releases the memory of deleted keys.
  * - `turn_walks_all`: the search for expired keys visits all keys.
@@ -238,7 +238,7 @@ class Usage {
         return keys.map((key) => ({ namespace, key, value: isOver ? undefined : "v", ttlMs: 0 }));
       }
       case "records":
-        // The first partitions always have expired records. Retention must reach the others, too.
+        // Write mostly to the first two partitions, so that they always have expired records. Retention must still reach the other partitions.
         this.node.send(this.#topicId, "x".repeat(200), {
           partition: this.#prng.chance(0.7)
             ? this.#prng.below(2)

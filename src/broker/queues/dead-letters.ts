@@ -112,7 +112,7 @@ export class DeadLetters {
     const isOver =
       present?.tag !== tag ||
       present.attempts !== attempts ||
-      // The lease of the worker that rejected the message may have expired while the record was read.
+      // A worker may reject a message only while it holds the lease, which may have expired while the message's record was read.
       (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
     if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, message))
       return "changed";

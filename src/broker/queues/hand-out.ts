@@ -16,7 +16,7 @@ import { leaseText } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecords } from "./unseen.ts";
 
-/** The planned state of a work queue message. The times of its lease are set later, from the timestamp of the log entry. */
+/** The state that a work queue message gets in the next log entry. The times of its lease are set later, from that entry's timestamp. */
 interface Decided {
   readonly message: HeldMessage;
   readonly isNew: boolean;
@@ -93,7 +93,7 @@ export class HandOut {
     return { messages, isChanged, reading: plan.reading };
   }
 
-  /** Selects messages for leasing that were delivered or deferred before and are available again. */
+  /** Selects work queue messages to lease from those that are due: retries, expired leases and ended delays. */
   #again(queue: Queue, topic: Topic, limit: number, plan: Plan): void {
     const nowMs = this.#replica.writes.entryMs;
     const { queueLooksMax, queuePostponedMs } = this.#tuning;

@@ -38,7 +38,8 @@ export class QueueChanges {
   }
 
   /**
-   * Number of additional unsettled messages that a work queue can hold. A queue may hold at most as many as remain free
+   * Number of additional unsettled messages that a work queue can hold. All queues share one limit. A queue may hold at
+   * most as many messages as remain free
    * under the limit, so that other queues can always hold some. Settlements in flight do not count yet.
    * @param messagesMax Limit of unsettled messages in all queues together.
    */

@@ -301,7 +301,7 @@ export class Queues {
         continue;
       }
       const again = (): void => this.#serve(queueId);
-      // More messages may be available: retry once the records are read, or the deferred messages are in the log.
+      // The work queue may have more messages to lease. Try again once its next records are read from disk, or its delayed messages are logged.
       if (reading !== undefined) {
         reading.then(again, (error: unknown) => {
           line.workers.delete(worker);

@@ -93,7 +93,7 @@ export class Redrive {
     });
   }
 
-  /** Copies a dead letter to its original topic, and reserves space in the same log entry for committing its offset. */
+  /** Copies a dead letter to its original topic. Reserves space in the same log entry for the offset commit that marks the dead letter as sent. */
   #copy({ key, value, headers }: StoredRecord, topic: Topic, origin: number): void {
     // The dead letter's original topic may have been deleted and recreated with fewer partitions.
     const partition = origin < topic.partitions ? origin : undefined;

@@ -78,7 +78,7 @@ export class Settling {
   held(queue: Queue, id: LeaseId): HeldMessage | undefined {
     const message = queue.messages.find(id.partition, id.offset);
     const isIts = message?.tag === id.tag && message.attempts === id.attempts;
-    // Compare the lease's expiry with the current time: if the log entry being built is full, the settlement goes into a later entry.
+    // Check the lease against the current time, not the timestamp of the log entry being built: the settlement may go into a later entry.
     const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
     return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
   }
@@ -115,7 +115,7 @@ export class Settling {
     }
   }
 
-  /** The outcome for a lease that has ended: a repeat of the message's last settlement succeeds, all else is `expired`. */
+  /** Answers a worker that settles a message after its lease has ended. Repeating the message's last settlement succeeds; all else is `expired`. */
   #repeated(queue: Queue, kind: Settlement["kind"], id: LeaseId): SettlementOutcome {
     const { partition, offset, tag } = id;
     const message = queue.messages.find(partition, offset);
@@ -130,7 +130,7 @@ export class Settling {
     return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";
   }
 
-  /** Dead-letters the work queue messages for which `#decide` returned `later`. */
+  /** Dead-letters the work queue messages that a worker has rejected, or asked to retry after their last allowed attempt. */
   #giveUp(
     queue: Queue,
     read: readonly Read[],

@@ -84,7 +84,7 @@ export class UnseenRecords {
           records.push(describe(cursor, queue, timestampMs + cursor.timestampDelta));
     }
     this.#stretches.set(name, { from, records });
-    // An empty batch means that the record was just deleted. The queue detects the deletion when it delivers the message.
+    // No record was read if it has just been deleted. Return default properties: the work queue detects the deletion when it delivers the message.
     return records[0] ?? PLAIN;
   }
 

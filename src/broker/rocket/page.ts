@@ -98,7 +98,8 @@ export class RocketPage {
     const shift = delta === 0 ? 0 : varintSize(delta);
     this.end = putRecord(this.bytes, at + shift, key, headers, source, from, to);
     if (shift > 0) {
-      // Insert the timestamp delta: move the record's flags byte into the gap left before the record, then write the delta.
+      // The record was encoded after a gap for its timestamp delta. Move its flags byte to the start of the gap, and write
+      // the delta after that byte.
       this.bytes[at] = (this.bytes[at + shift] as number) | RECORD_HAS_DELTA;
       putVarint(this.bytes, at + 1, delta);
     }
@@ -145,7 +146,7 @@ export class RocketPage {
     return offset;
   }
 
-  /** Drops the memory page's oldest record for as long as `isOver` returns true for its offset, its time and the bytes left. */
+  /** Drops the memory page's records, oldest first, while `isOver` returns true for a record's offset, its timestamp and the bytes still stored. */
   dropWhile(isOver: (offset: number, timestampMs: number, storedBytes: number) => boolean): void {
     cursor.reset(this.bytes, this.start, this.end);
     while (cursor.next()) {

@@ -146,7 +146,7 @@ export class RocketRing {
     while (size < bytes && size < this.#pageBytesMax) size *= 2;
     const page = this.#take(Math.max(size, bytes));
     page.begin(partition.key, partition.nextOffset, timestampMs);
-    // Eviction in `#take` may have removed the newest page of this partition as well.
+    // The partition may have no pages left: allocating the new page may have evicted even its newest page.
     if (partition.newest === undefined) partition.oldest = page;
     else partition.newest.newer = page;
     partition.newest = page;

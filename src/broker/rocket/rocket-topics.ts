@@ -130,7 +130,10 @@ export class RocketTopics {
     );
   }
 
-  /** Reserves a partition's next block of offsets in the log, or as many as the waiting requests need. Partitions share the log entry. */
+  /**
+   * Logs the reservation of an in-memory partition's next block of offsets, or more if waiting requests need more.
+   * Partitions can share one log entry.
+   */
   #reserve(lane: Lane): void {
     if (lane.isReserving) return;
     lane.isReserving = true;
@@ -152,7 +155,7 @@ export class RocketTopics {
     replica.callbacks.add(
       replica.writes.openIndex,
       () => this.#reserved(lane, reservedEnd),
-      // If the offset reservation fails, this node has lost leadership, and `drop` answers the waiting requests.
+      // Nothing to do on failure: an offset reservation fails only when leadership is lost, and `drop` then answers the waiting produce requests.
       () => undefined,
     );
   }

@@ -75,7 +75,7 @@ export function deleteButton(
 ): HTMLButtonElement {
   const element = make("button", text);
   element.type = "button";
-  // Store the path in an attribute of the delete button, so that the DOM `update` never keeps a button that deletes something else.
+  // Store the URL path in an attribute: re-rendering keeps elements that look identical, and must not keep a button that deletes something else.
   element.value = path;
   element.addEventListener("click", () => {
     unlessBusy(element, async () => {

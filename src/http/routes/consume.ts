@@ -257,7 +257,8 @@ function reply(
     );
   }
   const before = parts.map(({ nextOffset }) => nextOffset);
-  // The reply also lists offsets that the consume request set explicitly: they do not follow from the group's committed offsets.
+  // The consume reply also lists the next offset of partitions whose start the request set: it cannot be derived from the
+  // group's committed offsets.
   const isAsked = ({ partition }: PagePart): boolean =>
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;

@@ -144,7 +144,7 @@ class ProduceHandler implements WriteHandler {
     if (expectedOffset > 0) return noSuchTopic(name);
     if (rocket.defaultMode === "rocket" && idempotencyKey !== undefined) return NO_ROCKET_KEY;
     if (!this.#isBatch) return undefined;
-    // Split a copy of the NDJSON body: `splitLines` changes its input, and the body is split again once the topic exists.
+    // Validate a copy of the NDJSON body: splitting it into lines changes the bytes, and the body is split again once the topic has been created.
     const lines = splitLines(body.slice(), recordBytesMax);
     return lines.ok ? undefined : lines.error;
   }
@@ -179,7 +179,7 @@ function delayOf({ delayMs, notBeforeMs }: ProduceQuery): [string, string] | und
   return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
 }
 
-/** Number of headers in every HTTP/1.1 request with a body and a token. A request with only this many has no record headers. */
+/** Number of headers that every HTTP/1.1 request with a body and a token has. A request with no more than this has none to store with its records. */
 const USUAL_HEADERS = 3;
 const HEADER_PREFIX = "record-";
 /** The HTTP headers that identify the trace that a record belongs to (W3C Trace Context). */
@@ -311,8 +311,8 @@ function readPlain(url: string, start: number, query: ProduceQuery): boolean {
       query.key = plainBytes(url, equals + 1, end);
       if (query.key === undefined || query.key.length === 0) return false;
     } else {
-      // Leave other parameters to the schema: `ack`, `timing` and `expected_offset` are rare, and an unknown name may be
-      // the percent-encoded form of a known name.
+      // Leave other query parameters to the slower, schema-based parser: `ack`, `timing` and `expected_offset` are rare,
+      // and an unknown name may be the percent-encoded form of a known name.
       return false;
     }
     at = end + 1;

@@ -58,7 +58,7 @@ class Transactor implements WriteHandler {
     this.bodyBytesMax = services.config.bodyBytesMax;
   }
 
-  /** Checks nothing: a transaction names its topics and namespaces in the body, so `take` checks the token against them. */
+  /** Skips the token's check against the URL path: a transaction names its topics and namespaces in the body, so `take` checks them instead. */
   refusalOf(): undefined {
     return undefined;
   }

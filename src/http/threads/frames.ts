@@ -19,7 +19,7 @@ export const TO_LOG = {
   gone: 4,
   /** Frame that asks the main thread for the id of a topic. Bytes: the topic's name. */
   topic: 5,
-  /** Frame for the flow control of forwarded requests. Field: bytes of the window used since the last `window` frame. */
+  /** Flow-control frame that the main thread acknowledges when it reads it. Field: bytes of requests forwarded since the previous such frame. */
   window: 6,
   /** Frame with a key-value put or deletion, encoded by `writeKeyWrite`. */
   key: 7,
@@ -27,7 +27,10 @@ export const TO_LOG = {
 
 /** The kinds of frames that the main thread sends to an HTTP thread. */
 export const TO_HTTP = {
-  /** Frame that reports a stored write. Fields: id of the waiting write, its outcome as in `ProduceSink.produced`, ms since submission to the disk. */
+  /**
+   * Frame that tells an HTTP thread that a write is stored. Fields: the write's id, its outcome as in
+   * `ProduceSink.produced`, ms since disk submission.
+   */
   produced: 1,
   /** Frame that reports a refused write. Field: id of the waiting write. Bytes: the refusal as JSON. */
   refused: 2,
@@ -44,7 +47,7 @@ export const TO_HTTP = {
   keepOpen: 6,
   /** Frame that answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid. Bytes: topic name. */
   topic: 7,
-  /** Frame that acknowledges a flow-control (`window`) frame: all earlier requests were read. Field: the byte count from that frame. */
+  /** Frame that acknowledges an HTTP thread's flow-control frame: the main thread has read all requests before it. Field: that frame's byte count. */
   window: 8,
 } as const;
 

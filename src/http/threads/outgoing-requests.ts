@@ -100,7 +100,7 @@ export class OutgoingRequests {
     return promise;
   }
 
-  /** Frees `bytes` of the flow-control window, because the main thread has read those requests. */
+  /** Frees `bytes` of the flow-control window for requests forwarded to the main thread, once that thread has read them. */
   freeWindow(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#sendQueued();

@@ -80,7 +80,7 @@ export class RemoteBroker implements WriteBroker {
     return undefined;
   }
 
-  // An HTTP thread cannot create topics, so this always fails. A request gets here only if its cached topic id has just become stale.
+  // Always fails: an HTTP thread cannot create topics. It is called only if a cached topic id became stale while a request was handled.
   createTopic() {
     return Promise.resolve(fail(TOPIC_CHANGED));
   }

@@ -38,7 +38,7 @@ import { tablesOf } from "./tables.ts";
 export interface BackupOptions {
   /** Files that earlier backups contain, and that the new incremental backup need not repeat. */
   readonly held?: HeldFiles | undefined;
-  /** Whether the backup may contain damaged files. It then includes indexes and state deltas. */
+  /** Whether the backup may contain damaged log files. If so, it also gets their indexes and state-change files, to keep the intact parts usable. */
   readonly skipsDamage?: boolean;
 }
 

@@ -10,7 +10,7 @@ import { EXTENDED_FORMAT, fileName, isKnownFormat, parseFileName } from "../form
 import type { ChainEnd } from "../format/segment.ts";
 import { filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
 
-/** A segment in a backup that is still being written or has no index yet. It is copied up to a position after the backup's last log entry. */
+/** A backed-up log segment that was still being written or had no index yet. The copy ends at a position after the backup's last log entry. */
 export interface OpenPart {
   readonly sequence: number;
   readonly salt: number;
@@ -30,7 +30,7 @@ export interface BackupMark {
 
 /** An earlier backup that contains files to which a later incremental backup refers. */
 export interface EarlierBackup extends BackupMark {
-  /** Positions, in the later backup's list of files, of the files that the earlier backup contains. */
+  /** The files that the earlier backup supplies, as indexes into the later backup's file list. */
   readonly parts: readonly number[];
 }
 
@@ -55,11 +55,11 @@ export interface BackupHead {
   readonly applied: ChainEnd;
   /** Hash of the node's state at the log entry `applied`; null if the state was too large to hash during the backup. */
   readonly stateHash: string | null;
-  /** The immutable files of the log: sealed segments, archives and the base snapshot. */
+  /** The immutable files of the log: sealed segments, files produced by compaction, and the full state snapshot. */
   readonly offer: OfferedFiles;
   /**
-   * Indexes and state deltas of the backup's immutable files, if some of those may be damaged: with them, the intact part
-   * of a damaged file can be read. Empty in a backup that does not allow damage.
+   * The index and state-change files of the backup's immutable log files. With them, the intact part of a damaged log file
+   * can be read. Empty unless the backup may contain damaged files.
    */
   readonly tables: readonly OfferedFile[];
   /** The backup's newest segments, which were still being written or had no index yet, in log order. */
@@ -205,7 +205,7 @@ export class BackupParser {
   #whole = 0;
   #position = 0;
   #isComplete = false;
-  /** Position in the backup stream at which the parser's current step begins. */
+  /** Byte position in the backup stream of the element that is being parsed. */
   position = 0;
 
   /** @param name Name of the backup in error messages. */

@@ -1,4 +1,4 @@
-// Incremental backups. Sealed segments, archives and snapshots never change, so a later backup refers to an earlier one
+// Incremental backups. Sealed segments, compacted files and snapshots never change, so a later backup refers to an earlier one
 // instead of repeating them. The client that requests a backup states which files it has. The node decides which of them
 // are unchanged.
 

@@ -1,5 +1,5 @@
 // Creates a data directory from a backup, for a new single-node cluster with a new id and no earlier votes. Everything that
-// contains the cluster id is written again. Indexes and state deltas are made again, which verifies all files. `meta.json` is
+// contains the cluster id is written again. Indexes and incremental state snapshots are rebuilt, which verifies all files. `meta.json` is
 // written last, so an incomplete directory cannot be started.
 
 import { assert } from "../../lib/assert.ts";
@@ -27,7 +27,7 @@ import { replaceFile, runJob } from "../run-job.ts";
 import { deriveSegment } from "../state/derive.ts";
 import type { BackupHead, BackupVisitor } from "./format.ts";
 
-/** Position of the cluster id in the header of a base snapshot or delta, and of the checksum over the header. */
+/** Byte positions of the cluster id and of the header checksum in the header of a full or incremental state snapshot. */
 const STATE_CLUSTER_AT = 24;
 const STATE_CHECKSUM_AT = 92;
 
@@ -45,9 +45,12 @@ export class Restore implements BackupVisitor {
   readonly #clusterId: string;
   #head: BackupHead | undefined;
   #incoming: IncomingFiles | undefined;
-  /** The pieces of the index or state delta file that the restore is currently reading from the backup. */
+  /** The bytes received so far of the segment index or state-change file that is being restored from the backup. */
   #table: Uint8Array[] = [];
-  /** Whether a backed-up file was already damaged on its node. The backup has its index and state delta, so its intact records can be read. */
+  /**
+   * Whether a log file was already damaged when it was backed up. Its intact records stay readable through its backed-up
+   * index and state-change file.
+   */
   isDamaged = false;
   #nextSequence = 1;
   /** Whether the backup's immutable files are restored and listed in the manifest. */
@@ -99,7 +102,7 @@ export class Restore implements BackupVisitor {
     }
   }
 
-  /** Restores an index or state delta under the new sequence number of its segment or archive. Skips a damaged index or delta. */
+  /** Restores the index or state-change file of a segment or compacted file, under that file's new sequence number. Skips it if it is damaged. */
   #takeTable(incoming: IncomingFiles, { name, kind }: OfferedFile): void {
     const bytes = new Uint8Array(Buffer.concat(this.#table));
     const source = sequenceOf(name);
@@ -152,7 +155,8 @@ export class Restore implements BackupVisitor {
         term,
         vote: "",
         commitIndex: index,
-        // Overrides every membership entry in the restored log: those entries describe the old cluster.
+        // Date the new membership at the end of the restored log, so that it overrides the log's membership entries, which
+        // describe the old cluster.
         configurationIndex: index,
         membership: { ...aloneAs(nodeId, incarnation), epoch: head.epoch + 1 },
       },
@@ -160,7 +164,7 @@ export class Restore implements BackupVisitor {
     return head;
   }
 
-  /** Ends a restored segment at the backup's last applied log entry, and writes the segment's index and state delta. */
+  /** Ends a restored segment at the backup's last applied log entry, and writes the segment's index and file of state changes. */
   #seal(
     sequence: number,
     salt: number,
@@ -221,7 +225,7 @@ export class Restore implements BackupVisitor {
     return this.#head;
   }
 
-  /** Returns the first piece of a restored file, with the new cluster id in the file's header. */
+  /** Returns the first bytes of a restored file, with the new cluster id in the file's header. */
   #headed(
     file: OfferedFile & { readonly sequence: number; readonly salt: number },
     piece: Uint8Array,
@@ -245,7 +249,7 @@ export class Restore implements BackupVisitor {
     return own;
   }
 
-  /** Returns the start of a restored base snapshot or state delta, with the new cluster id; undefined if the file's header is damaged. */
+  /** Returns the first bytes of a restored state snapshot (full or incremental), with the new cluster id; undefined if its header is damaged. */
   #renamedState(bytes: Uint8Array): Uint8Array | undefined {
     if (bytes.length < STATE_CHECKSUM_AT + 4) return undefined;
     const own = bytes.slice();
@@ -269,7 +273,7 @@ export class Restore implements BackupVisitor {
       run: (job, done) => {
         this.#jobs.push({ job, done });
       },
-      // The manifest need not list incomplete files: a node never starts on a directory whose restore was interrupted.
+      // A restore need not list its incomplete files in the manifest: a node never starts on a directory whose restore was interrupted.
       noteIncoming: (_sequences, then) => then(),
     };
   }

@@ -43,7 +43,7 @@ export class StoredTopic {
   readonly #topics = new Map<number, TopicFacts>();
   /** Committed offsets by topic id, then by partition and group. */
   readonly #groups = new Map<number, Map<string, GroupPlace>>();
-  /** The last log index that the base snapshot includes. Older commands about consumer groups are ignored. */
+  /** The last log index that the backup's state snapshot includes. Consumer group commands in older log entries are ignored. */
   readonly #baseIndex: number;
   readonly #topicId: number | undefined;
 

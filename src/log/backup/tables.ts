@@ -1,4 +1,4 @@
-// Backups of a log with damaged files. They include the indexes and state deltas of sealed segments and archives, so that
+// Backups of a log with damaged files. They also include the offset indexes and the per-segment files of state changes, so that
 // a restored node has lost only the damaged records, like the node that was backed up.
 
 import type { FileError, Files, ReadableFiles } from "../disk.ts";
@@ -9,7 +9,7 @@ import type { OfferedFile, OfferedFiles } from "../offered-files.ts";
 import { verifyBase } from "../state/state-file.ts";
 import type { BackupHead } from "./format.ts";
 
-/** Lists the index files of a log's sealed segments and archives, and the state deltas that the base snapshot does not include. */
+/** Lists the index files of a log's sealed segments and archives, and the incremental state snapshots newer than the full one. */
 export function tablesOf(
   files: Pick<Files, "size">,
   { segments, archives, base }: OfferedFiles,
@@ -28,7 +28,7 @@ export function tablesOf(
   ];
 }
 
-/** Accepts a damaged segment or archive of a backup if its index and state delta are intact. Throws `damage` if they are not. */
+/** Accepts a backup's damaged segment or archive if its index and, for a segment, its file of state changes are intact. Else throws `damage`. */
 export function doWithout(
   files: ReadableFiles,
   { offer, clusterId }: BackupHead,

@@ -31,7 +31,7 @@ const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an archive file's 
 const MAGIC_HIGH = 0x48_43_52_41; // "ARCH": the second half of an archive file's magic number "AYDEARCH".
 const HEADER_BYTES = 56;
 
-/** Overhead in bytes of one chunk of records in an archive, assuming maximum padding. */
+/** Overhead in bytes of one record batch in an archive file, assuming maximum padding. */
 export const KEPT_OVERHEAD_BYTES = ENTRY_HEADER_BYTES + CHUNK_COMMAND_BYTES + 7;
 
 /**

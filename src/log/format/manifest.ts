@@ -20,7 +20,7 @@ export interface SealedSegment {
   readonly terms: readonly (readonly [number, number])[];
   /** Length of the segment's valid part. Bytes after it are never read. */
   readonly validBytes: number;
-  /** Whether the segment's index and state delta files exist. */
+  /** Whether the segment's offset index file and its file of state changes (delta) exist. */
   readonly isDerived: boolean;
 }
 
@@ -58,12 +58,12 @@ export interface Manifest {
   /** The last compacted log entry. The log has every later entry. Of the compacted entries, only records remain. */
   readonly compacted: ChainEnd | null;
   /**
-   * The lowest sequence number that an unsealed segment can have. Older segment files that `segments` does not list were
-   * dropped with their entries.
+   * The lowest sequence number that an unsealed segment can have. A segment file with a lower number that the manifest does
+   * not list in `segments` is obsolete: its entries were removed from the log.
    */
   readonly openFrom: number;
   /**
-   * Sequence numbers of the segment files that `segments` does not list: full ones without an index, the active one, and
+   * Sequence numbers of the segment files that the manifest does not list as sealed: full ones without an index, the active one, and
    * the preallocated next one. Each is listed here before its first entry is written, so that a start notices a missing
    * one. Empty in manifests of versions without this field.
    */

@@ -23,7 +23,7 @@ const HEADER_BYTES = 48;
 const DIRECTORY_BYTES = 64;
 const POINT_BYTES = 32;
 
-/** Distance between two points of a partition in a segment's sparse index, in bytes of the log. */
+/** Distance, in bytes of the log, between two entries for the same partition in a segment's sparse index. */
 export const POINT_SPACING_BYTES = 256 * 1024;
 
 /** Maximum number of partitions per topic. A partition's numeric key is topic id × this limit + partition number. */
@@ -49,10 +49,10 @@ export interface PartitionRange {
 /** A point of the sparse index: the log entry that contains `baseOffset`. Scans for this or later offsets start there. */
 export interface IndexPoint {
   readonly baseOffset: number;
-  /** Byte position in the segment of the log entry to which this index point refers. */
+  /** Byte position in the segment of the log entry to which this entry of the sparse index refers. */
   readonly position: number;
   readonly timestampMs: number;
-  /** Stored bytes of the partition in this segment before this index point. */
+  /** Stored bytes of the partition's records in this segment before this entry of the sparse index. */
   readonly bytesBefore: number;
 }
 
@@ -72,13 +72,13 @@ export interface SegmentIndex {
   /** Every partition with records in the segment, in no particular order. */
   ranges(): Iterable<PartitionRange>;
   range(key: number): PartitionRange | undefined;
-  /** A partition's last point in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
+  /** A partition's last entry in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
   find(key: number, offset: number): IndexPoint | undefined;
-  /** A partition's first point in the segment's sparse index after `offset`; undefined if there is none. */
+  /** A partition's first entry in the segment's sparse index after `offset`; undefined if there is none. */
   findAfter(key: number, offset: number): IndexPoint | undefined;
-  /** A partition's last point in the segment's sparse index whose time is at most `timestampMs`, or else its first point. */
+  /** A partition's last entry in the segment's sparse index whose time is at most `timestampMs`, or else its first entry. */
   findTime(key: number, timestampMs: number): IndexPoint | undefined;
-  /** A partition's last point in the sparse index with at most `bytes` of the partition's stored bytes before it, or else its first point. */
+  /** The last sparse index entry of a partition that has at most `bytes` of the partition's stored bytes before it, or else its first entry. */
   findBytes(key: number, bytes: number): IndexPoint | undefined;
 }
 
@@ -165,7 +165,7 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   /**
-   * Notes a damaged position in the segment. After it, each partition gets a new index point, so that a read that reaches
+   * Notes a damaged position in the segment. After it, each partition gets a new sparse index entry, so that a read that reaches
    * the damage knows where to continue.
    * @param isUnreadable Whether entries are lost there, so that partitions may continue at later offsets. Otherwise only
    *   records are damaged.
@@ -175,7 +175,7 @@ export class GrowingIndex implements SegmentIndex {
     if (isUnreadable) this.#unreadableAt = position;
   }
 
-  /** Indexes offsets whose records are lost. They point to `position`, where no log entry can be read, so a read of them fails. */
+  /** Adds offsets whose records are lost to the sparse index. They point to `position`, which has no readable log entry, so reading them fails. */
   addLost(key: number, from: number, to: number, position: number, timestampMs: number): void {
     const range = this.#rangeOf(key, from, timestampMs);
     assert(
@@ -184,7 +184,7 @@ export class GrowingIndex implements SegmentIndex {
     );
     range.points.push({ baseOffset: from, position, timestampMs, bytesBefore: range.bytes });
     range.nextOffset = to;
-    // Count one batch for the lost offsets. Otherwise compaction would treat them as dead before retention deletes them.
+    // Count the lost offsets as one record batch. Otherwise compaction would consider the range empty, and drop it before retention deletes it.
     range.chunks += 1;
   }
 
@@ -385,7 +385,7 @@ export class IndexFile implements SegmentIndex {
       : -1;
   }
 
-  /** A partition's last point in the sparse index whose 64-bit field `field` is at most `wanted`, or else its first point. */
+  /** A partition's last entry in the sparse index whose 64-bit field `field` is at most `wanted`, or else its first entry. */
   #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
     const directory = this.#directoryAt(key);
     if (directory < 0) return undefined;
@@ -394,7 +394,7 @@ export class IndexFile implements SegmentIndex {
     return this.#pointAt(Math.max(first, this.#behind(first, end, field, wanted) - 1));
   }
 
-  /** Finds the first of the index points `[first, end)` whose 64-bit field `field` is above `wanted`; returns `end` if there is none. */
+  /** Binary search in the sparse index: the first entry in `[first, end)` whose 64-bit field `field` is above `wanted`, or else `end`. */
   #behind(first: number, end: number, field: number, wanted: number): number {
     let low = first;
     let high = end;

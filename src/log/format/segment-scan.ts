@@ -1,5 +1,5 @@
-// Reads a segment frame by frame and entry by entry, and verifies everything. Used at start, by the job that writes index and
-// state delta, and by `ayder inspect`. It only reports what it finds; the callers decide how to react.
+// Reads a log segment write by write and entry by entry, and verifies everything. Used at start, by the job that indexes a
+// sealed segment, and by `ayder inspect`. It only reports what it finds; the callers decide how to react.
 
 import { assert } from "../../lib/assert.ts";
 import { isZero, viewOf } from "../../lib/bytes.ts";
@@ -142,7 +142,7 @@ export function scanSegment(
     }
     const writeEnd = Math.min(position + FRAME_BYTES + frame.entryBytes, options.end);
     lastFrame = position;
-    // A write frame (header of one disk write) is valid even if its entries are incomplete: recovery may have cut off a torn write.
+    // Accept the header of a disk write even if the entries after it are incomplete: an earlier recovery may have cut off a torn write.
     position += FRAME_BYTES;
     while (position < writeEnd) {
       at = window.need(position, ENTRY_HEADER_BYTES);

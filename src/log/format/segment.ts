@@ -155,7 +155,7 @@ export const newFrame = (): WriteFrame => ({
 
 /** Size in bytes of a log entry's fixed header. */
 export const ENTRY_HEADER_BYTES = 56;
-/** Kinds of log entry. Archive files consist of `kept` entries, each with one record batch of a compacted entry. */
+/** Kinds of log entry. Archives, the files that compaction writes, consist of `kept` entries: each has one surviving record batch. */
 export const ENTRY_KIND = { commands: 1, noOp: 2, kept: 3 } as const;
 /** Maximum size of a log entry, whatever its length field says: enough for a request of 16 MiB and the commands that describe it. */
 export const ENTRY_BYTES_MAX = 1 << 26;

@@ -45,7 +45,7 @@ export class IncomingFiles {
     host.noteIncoming(this.#sequences, begun);
   }
 
-  /** The local name of an offered file, given its number in the peer's list. */
+  /** The name under which this node stores a file of a received snapshot, given the file's position in the sender's list. */
   nameOf(file: number): string {
     const sequence = this.#sequences[file];
     const offered = this.files[file];
@@ -68,7 +68,10 @@ export class IncomingFiles {
     this.#host.run({ kind: "write_piece", name: this.nameOf(file), position, bytes, isNew }, done);
   }
 
-  /** Syncs and verifies all received files, and writes the index and state delta of each segment. If `done` gets an error, the files cannot be used. */
+  /**
+   * Syncs and verifies all received snapshot files, and writes each segment's index and file of state changes. If `done`
+   * gets an error, the files are unusable.
+   */
   verify(done: (error: FileError | undefined) => void): void {
     const next = (file: number, chain: ChainEnd): void => {
       const { segments, archives } = this.offer;
@@ -124,7 +127,7 @@ export class IncomingFiles {
     const { segments, archives, compacted, base } = this.offer;
     const sequenceOf = (file: number): number => this.#sequences[file] ?? 0;
     const [nextSequence = 0] = this.#host.allocate(1);
-    // The received files contain all committed entries of the node's old log files, so no acknowledged entry is lost.
+    // The node's old log files can be deleted: the received snapshot contains all their committed entries, so no acknowledged entry is lost.
     const kept = new Set(this.#sequences);
     const old = files.list().filter((name) => !kept.has(parseFileName(name)?.sequence ?? -1));
     const incoming = old.flatMap((name) => parseFileName(name)?.sequence ?? []);

@@ -92,7 +92,7 @@ export class SegmentRepair {
     return this.fresh.chain.index === index && this.fresh.chain.checksum === checksum;
   }
 
-  /** Syncs the replacement segment, verifies all of it, and writes its index and state delta. */
+  /** Syncs the repaired copy of a segment, verifies all of it, and writes its offset index and its file of state changes. */
   verify(done: Done): void {
     const { sequence, salt, position, previous, chain } = this.fresh;
     this.#host.run({ kind: "sync_file", name: this.#name }, (error) => {

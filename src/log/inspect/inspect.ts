@@ -64,7 +64,7 @@ export interface DirectoryReport {
   readonly topics: readonly TopicReport[];
   /** Index of the last compacted log entry. The log has every later entry. */
   readonly compactedIndex: number;
-  /** Live and dead bytes in sealed segments and archives, judged by the partitions' start offsets in the base snapshot and the deltas. */
+  /** Live and dead bytes in sealed segments and archives, judged by the partitions' start offsets in the state snapshots on disk. */
   readonly liveBytes: number;
   readonly deadBytes: number;
   /** Whether any synced data in the data directory is damaged or missing. */
@@ -156,7 +156,7 @@ function segmentsOf(
     const size = files.size(name) ?? 0;
     const sealed = manifest?.segments.find((segment) => fileName(segment.sequence, "log") === name);
     if (isReplaced(name, manifest)) {
-      // A segment that another file has replaced may be damaged. The next start moves it to `quarantine/`.
+      // Another file has replaced this segment, so damage in it does not matter. The next start moves it to `quarantine/`.
       segments.push({ ...empty, state: "replaced", fault: undefined });
       continue;
     }
@@ -220,7 +220,7 @@ function segmentsOf(
   return { segments, chain, syncedIndex };
 }
 
-/** Describes the damage to the base snapshot and the deltas, from which a start loads the state. */
+/** Describes the damage to the full and incremental state snapshots, from which the node loads its state at startup. */
 function damagedTables(files: Files, { segments, base }: Manifest): readonly string[] {
   const names = segments
     .filter(({ isDerived, lastIndex }) => isDerived && lastIndex > (base?.lastIndex ?? 0))

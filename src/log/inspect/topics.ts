@@ -32,7 +32,7 @@ export class TopicTally {
   readonly #cursor = new CommandCursor();
   #isWhole = true;
 
-  /** Collects the topics in the base snapshot and the state deltas. Unreadable files are skipped. */
+  /** Collects the topics in the full and incremental state snapshots. Unreadable files are skipped. */
   readState(files: Files, manifest: Manifest): void {
     const baseIndex = manifest.base?.lastIndex ?? 0;
     const deltas = manifest.segments.filter(
@@ -109,7 +109,7 @@ export class TopicTally {
   }
 
   /**
-   * Returns a lookup of each partition's start offset; undefined if the base snapshot or a state delta could not be read.
+   * Returns a lookup of each partition's start offset; undefined if a full or incremental state snapshot could not be read.
    * Must be called before log entries are added.
    */
   floors(): ((key: number) => number) | undefined {

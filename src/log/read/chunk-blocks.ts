@@ -13,7 +13,7 @@ export interface ChunkBlocks {
   readonly starts: Float64Array;
   /** CRC-32 of each block of a large record batch. */
   readonly checksums: Uint32Array;
-  /** Size in bytes of the log entry if it contains only this record batch, else 0. */
+  /** Size in bytes of the log entry that holds this record batch, if it holds nothing else; otherwise 0. */
   readonly entryBytes: number;
   readonly timestampMs: number;
   readonly raftIndex: number;

@@ -149,7 +149,7 @@ export class EntryReader {
       const slab = this.#tail.foundSlab;
       if (slab === undefined) return;
       const { foundAt } = this.#tail;
-      // The in-memory buffer may still contain entries that were dropped from the segment.
+      // Stop at the segment's end: the write buffer may still contain log entries that were truncated from the segment.
       const left = place.segment.position - place.position;
       const foundEnd = Math.min(this.#tail.foundEnd, foundAt + left);
       const end = this.#take(span, slab.bytes, slab.view, foundAt, foundEnd, lastIndex, bytesMax);

@@ -16,21 +16,21 @@ export interface FloorSearch {
   /** Retention deletes records with this timestamp or an older one; -1: no age limit. */
   readonly olderThanMs: number;
   /**
-   * Retention deletes records until the partition's total of deleted bytes reaches this value, but keeps the newest record
-   * batch. 0: no size limit.
+   * Size-based retention deletes records until the bytes ever deleted from the partition reach this value. It keeps the newest
+   * record batch. 0: no size limit.
    */
   readonly dropToBytes: number;
   /** The partition's new start offset, as far as retention has searched; initially its current start offset. */
   offset: number;
   /** Stored bytes of all records that the partition ever had below `offset`. */
   bytesBelow: number;
-  /** When the record batch at the new start offset was appended; undefined if the search has not read that batch. */
+  /** When the oldest record batch that retention keeps was appended; undefined if the retention pass has not read that batch. */
   oldestMs: number | undefined;
-  /** Whether the record batch at the new start offset is the newest of the partition. */
+  /** Whether the oldest record batch that retention keeps is also the newest of the partition. */
   isNewest: boolean;
 }
 
-/** How far the search for one partition's new start offset has got in one segment. */
+/** The position, within one segment, of retention's search for a partition's new start offset. */
 interface Place {
   readonly search: FloorSearch;
   /** Position in the segment from which to scan for the partition's next record batch. */
@@ -38,7 +38,7 @@ interface Place {
   /** The offset from which the scan adds up record sizes. The segment has `bytesBefore` bytes of the partition before it. */
   from: number;
   bytesBefore: number;
-  /** Whether the segment's sparse index was already used to advance the partition's new start offset. */
+  /** Whether retention has already used the segment's sparse index to skip ahead in its search for the partition's new start offset. */
   hasJumped: boolean;
 }
 
@@ -66,14 +66,14 @@ export class FloorWalk {
     this.#add(search, undefined);
   }
 
-  /** @param left The segment that was just scanned. The search for a partition's start offset ends if it needs that segment again. */
+  /** @param left The segment that was just scanned. If the search for a partition's start offset would return to it, the search ends instead. */
   #add(search: FloorSearch, left: LiveSegment | undefined): void {
     for (;;) {
       const { key, offset } = search;
       if (offset >= search.endOffset) return;
       const segment = this.#segments.holding(key, offset);
       const point = segment?.index.find(key, offset);
-      // The start offset has risen in the meantime, and the records below it are gone. The next retention pass tries again.
+      // If the offset is not found, the start offset has risen past it and its records are gone. The next retention pass tries again.
       if (segment === undefined || segment === left || point === undefined) return;
       if (point.baseOffset > offset) return;
       const { baseOffset: from, bytesBefore, position } = point;
@@ -91,8 +91,8 @@ export class FloorWalk {
   }
 
   /**
-   * Advances a partition's new start offset, which is at the start of a record batch, as far as the segment's index
-   * allows. Returns true if the offset is now past all of the partition's records in the segment.
+   * Retention: advances a partition's candidate start offset, which is at the start of a record batch, as far as is possible
+   * from the segment's index alone. Returns true if the offset is now past all of the partition's records in the segment.
    */
   #leavesSegment(place: Place, segment: LiveSegment): boolean {
     const { search } = place;
@@ -196,7 +196,7 @@ export class FloorWalk {
     return this.#places.size > 0;
   };
 
-  /** Advances a partition's new start offset past its next record batch, unless retention keeps the batch. */
+  /** If retention deletes the partition's next record batch, advances the partition's new start offset past that batch. */
   #take(
     place: Place,
     baseOffset: number,

@@ -176,7 +176,7 @@ export class SegmentReader {
       const slab = this.#tail.foundSlab;
       assert(slab !== undefined, "A successful find must return a slab");
       const start = this.#tail.foundAt;
-      // The in-memory buffer may still contain entries that were dropped from the segment.
+      // Stop at the segment's end: the write buffer may still contain log entries that were truncated from the segment.
       const end = Math.min(this.#tail.foundEnd, start + walk.segment.position - walk.position);
       const walked = this.#walkBytes(walk, slab.bytes, slab.view, start, end, false) - start;
       walk.position += walked;

@@ -28,7 +28,8 @@ export async function bytesBetween(
       if (held === undefined || held.nextOffset <= from || held.firstOffset >= to) continue;
       isWhole &&= held.firstOffset <= covered;
       covered = held.nextOffset;
-      // The sparse index has exact sizes only at its points. Records outside them are read to get their size.
+      // The sparse index has exact byte counts only at the offsets it lists. At both ends of the range, read the remaining
+      // records to get their size.
       const first = held.firstOffset < from ? segment.index.findAfter(key, from) : undefined;
       const readTo = Math.min(first?.baseOffset ?? held.nextOffset, to);
       const isFromStart = held.firstOffset >= from;

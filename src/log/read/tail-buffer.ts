@@ -24,7 +24,7 @@ export interface Slab {
   used: number;
   /** Number of writes in this buffer that are being built, are in flight, or are not applied yet. */
   pins: number;
-  /** The first turn of the replica's loop in which this buffer may be reused: until then, read results refer to it. */
+  /** The first iteration of the replica's loop in which this write buffer may be reused: until then, read results refer to it. */
   freeFromTurn: number;
   readonly extents: Extent[];
 }
@@ -54,7 +54,7 @@ export class TailBuffer {
     return this.#bytes;
   }
 
-  /** Counts an iteration of the replica's loop, so that write buffers held for earlier reads can be reused. */
+  /** Counts an iteration of the replica's loop. A write buffer that was read from can be reused only some iterations after that read. */
   turnBegins(): void {
     this.#turn += 1;
   }
@@ -123,7 +123,7 @@ export class TailBuffer {
         const extent = slab.extents[j] as Extent;
         const at = extent.start + position - extent.position;
         if (extent.sequence === sequence && at >= extent.start && at < extent.end) {
-          // Keep the buffer for two iterations of the replica's loop: a read in a timer tick gets its result after the first.
+          // Do not reuse the write buffer for two iterations of the replica's loop: a read started by a timer gets its result only after the first.
           slab.freeFromTurn = this.#turn + 2;
           this.foundSlab = slab;
           this.foundAt = at;

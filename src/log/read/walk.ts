@@ -12,13 +12,13 @@ export interface StoredSlice extends RecordSlice {
 
 /** Receives the records of the topic's other partitions that a partition read comes across, so that they need not be read again. */
 export interface PassedRecords {
-  /** Whether the receiver needs this record batch of another partition, which a read has come across. */
+  /** Whether the receiver wants a record batch that a read of one partition has come across, and that belongs to another partition. */
   wants(partition: number, baseOffset: number, count: number): boolean;
   /** Receives a record batch of another partition, which a read has come across. Its bytes are valid only during the call. */
   take(partition: number, slice: RecordSlice): void;
 }
 
-/** Offers another partition's record batch to the receiver `passed`. @param checksum Undefined: skip verification. */
+/** Passes on a record batch that a read of another partition came across, if the receiver wants it. @param checksum Undefined: skip verification. */
 export function passOn(
   passed: PassedRecords | undefined,
   partition: number,
@@ -53,8 +53,8 @@ export interface Walk {
   /** The partition read ends before this offset, or earlier if it reaches deleted records. */
   endOffset: number;
   /**
-   * The value of the segments' change counter when the read began. If the counter has changed since, records have moved,
-   * and the read's end position is not cached.
+   * The value, when the read began, of the counter that changes whenever records move to another file. If it has changed since,
+   * the read's end position is not cached.
    */
   readonly generation: number;
   segment: LiveSegment;
@@ -63,7 +63,7 @@ export interface Walk {
   offset: number;
   records: number;
   bytes: number;
-  /** Location of the log entry with the last records read. The next read continues there if this one ended inside it. */
+  /** Location of the log entry from which the last records were read. If a read ends inside that entry, the next read continues there. */
   lastSegment: LiveSegment;
   lastPosition: number;
   lastOffset: number;

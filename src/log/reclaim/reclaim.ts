@@ -1,6 +1,6 @@
 // Reclaims disk space. Files without live records are removed. Files with few live records are rewritten: these records move to
 // an archive, the manifest is updated, and the old files are removed. There is one run at a time, in small steps, so that a sync
-// of the log waits for one step at most. Only files up to the index of the base snapshot are touched, and the newest sealed
+// of the log waits for one step at most. Only files that the full state snapshot covers are touched, and the newest sealed
 // segments are kept for followers.
 
 import { assert } from "../../lib/assert.ts";
@@ -60,7 +60,7 @@ interface Run {
 export class Reclaimer {
   /** Compaction metrics: counters since startup, and the last known amounts of live and dead bytes. */
   readonly probe = { runs: 0, files: 0, bytes: 0, liveBytes: 0, deadBytes: 0 };
-  /** Whether more segments could be reclaimed after the state deltas are merged into a new base snapshot. */
+  /** Whether compaction wants a newer full state snapshot: it can only reclaim segments that the snapshot covers. */
   wantsBase = false;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
@@ -164,7 +164,8 @@ export class Reclaimer {
       some.reduce((sum, segment) => sum + segment.position, 0);
     this.#waitingBytes = bytesOf(waiting);
     const aboveBase = bytesOf(waiting.filter((segment) => segment.chain.index > baseIndex));
-    // Merging state deltas rewrites the whole base snapshot, so ask for a merge only if it lets compaction free at least that much space.
+    // A newer state snapshot lets compaction free more segments. Unless space is urgent, ask for one only if that frees at
+    // least the snapshot's size.
     this.wantsBase =
       aboveBase > 0 &&
       (this.#isHurried || view.isShort || aboveBase >= (host.manifest.base?.bytes ?? 0));
@@ -196,7 +197,7 @@ export class Reclaimer {
   #isDead(segment: LiveSegment, { floorOf }: Floors): boolean {
     return (
       this.#shares.of(segment).keptBytes === 0 &&
-      // The cached live sizes may be stale. Start offsets never decrease, so a file without live records stays dead.
+      // The cached size of the file's live records may be stale, so recompute it. Start offsets never decrease, so a result of zero stays true.
       shareOf(segment, floorOf).keptBytes === 0
     );
   }
@@ -379,7 +380,7 @@ export class Reclaimer {
     });
   }
 
-  /** Takes compacted files out of the log's segment list. Files without live records need not be adjacent; rewritten files are. */
+  /** Takes compacted files out of the log's segment list. Files that were rewritten into `archive` are adjacent; fully deleted ones need not be. */
   #take(olds: readonly LiveSegment[], archive: LiveSegment | undefined, compacted: ChainEnd): void {
     const { segments } = this.#options;
     if (archive !== undefined) segments.reclaim(olds, archive, compacted);

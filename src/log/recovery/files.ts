@@ -127,7 +127,7 @@ export function recoverArchive(
   }
 }
 
-/** Whether all items of a state delta have valid checksums. */
+/** Whether all items in a segment's file of state changes (delta) have valid checksums. */
 export function isWhole(files: Files, name: string): boolean {
   try {
     verifyBase(files, name);
@@ -139,7 +139,7 @@ export function isWhole(files: Files, name: string): boolean {
 }
 
 /**
- * Loads the base snapshot into the state. Returns undefined if there is no snapshot, or if it is damaged but not needed:
+ * Loads the full state snapshot. Returns undefined if there is no snapshot, or if it is damaged but not needed:
  * as long as no entry was compacted, the log contains everything that the snapshot does.
  */
 export function foldBase(
@@ -169,7 +169,7 @@ export function foldBase(
   }
 }
 
-/** Passes every item of a delta or base snapshot to `fold`. */
+/** Passes every item of a full or incremental state snapshot to the callback `fold`. */
 export function foldFile(
   files: Files,
   name: string,

@@ -123,7 +123,7 @@ export function writeIdentity(
   replaceFile(files, META_FILE, encodeChecked(meta));
 }
 
-/** Replaces the whole Raft `state` file by a new file in which only one of the two slots is filled. */
+/** Replaces the whole Raft `state` file. Of its two alternately written slots, the new file has only one filled. */
 function writeState(files: Files, counter: number, hardState: HardState): void {
   const slots = new Uint8Array(2 * STATE_SLOT_BYTES);
   slots.set(encodeStateSlot(counter, hardState), stateSlotPosition(counter));
@@ -169,8 +169,8 @@ export function setAside(files: Files): void {
 }
 
 /**
- * Deletes files that interrupted background jobs have left or that the manifest has replaced, if they can be rebuilt.
- * Archives that the manifest does not list are moved to `quarantine/`.
+ * Deletes files that the manifest does not list and that can be rebuilt: leftovers of interrupted jobs, and replaced files.
+ * Unlisted archives (files of compacted records) are moved to `quarantine/` instead.
  */
 export function removeLeftovers(files: Files, manifest: Manifest): void {
   const known = new Set([META_FILE, MANIFEST_FILE, STATE_FILE]);

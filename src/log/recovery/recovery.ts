@@ -1,7 +1,7 @@
-// Recovery at start: brings the files to a log that contains every acknowledged entry. It tells a torn tail, which was never
-// acknowledged and is cut off, from damage. After damage to the newest entries, a single-node cluster refuses to start, and a
-// cluster member starts as a new incarnation and gets the entries from its peers. Any other damage stops the start. Recovery
-// can be interrupted at any point and run again.
+// Recovery at start: restores a log that contains every acknowledged entry. It distinguishes damage from a torn last write, which
+// was never acknowledged and is cut off. After damage to the newest entries, a single-node cluster refuses to start, and a
+// cluster member gives its data directory a new id and gets the entries from its peers. Any other damage stops the start.
+// Recovery can be interrupted at any point and run again.
 
 import { assert } from "../../lib/assert.ts";
 import { isAlone } from "../../model/cluster.ts";
@@ -74,9 +74,9 @@ export interface RecoveryOptions {
   readonly randomSalt: () => number;
   /** Called with each item of the saved state (snapshot and deltas), oldest first, before any log entry is replayed. */
   readonly fold: (item: CommandCursor) => void;
-  /** Called when the saved state that recovery has passed to `fold` so far is invalid: the caller must reset its state to empty. */
+  /** Called when the snapshot items that recovery has delivered so far turn out to be invalid: the caller must reset its state to empty. */
   readonly startOver: () => void;
-  /** Called in order with each committed log entry that the saved state does not include. */
+  /** Called in order with each committed log entry that the state snapshots on disk do not include. */
   readonly replay: EntryVisitor;
   readonly report: Report;
 }
@@ -149,14 +149,14 @@ class Recovery {
   /** The last log entry of the segment that was recovered last. */
   #previous = CHAIN_START;
   #isBaseLost = false;
-  /** Whether recovery may still load state deltas. Becomes false once it has replayed a log entry. */
+  /** Whether recovery may still load segments' files of state changes instead of replaying their entries. False after the first replayed entry. */
   #isFolding = true;
   /** Empty segment files. Recovery deletes them only when it is certain that the node starts: a refused start changes nothing. */
   readonly #unneeded: string[] = [];
 
   constructor(files: Files, options: RecoveryOptions) {
     // The process may have died between a write and its sync while the machine kept running. Everything that recovery relies
-    // on must be durable before it removes, acknowledges or writes anything. This syncs the names of the files; their bytes
+    // on must be durable before it removes, acknowledges or writes anything. This call syncs only the directory; unsynced file contents
     // are written again by `#writeAgain`.
     files.syncDirectory();
     this.#files = files;
@@ -169,7 +169,7 @@ class Recovery {
     this.#manifest = readManifest(files);
     this.#compacted = this.#manifest.compacted ?? CHAIN_START;
     this.#decidesAlone = isAlone(hardState.membership, meta.nodeId);
-    // An old manifest may list segments with entries that another leader has replaced since.
+    // Refuse a manifest that is older than the saved Raft state says: it may list log entries that another leader has replaced since.
     if (!this.#decidesAlone && this.#manifest.nextSequence < (hardState.manifestSequence ?? 0))
       throw unusable(`Cannot use ${MANIFEST_FILE}: it is an old copy`);
   }
@@ -191,7 +191,7 @@ class Recovery {
     const tail = this.#scanTail(open);
     const isDamaged = this.#chain.index < tail.syncedIndex || missing.length > 0;
     if (isDamaged) this.#acceptLoss(tail, missing);
-    // The newer of the two slots in the Raft `state` file is lost, and the older has a lower term than the log: later votes are unknown.
+    // If the log has a higher term than the saved Raft state, the newer of the `state` file's two slots was lost, so later votes are unknown.
     if (this.#chain.term > this.#hardState.term)
       throw unusable(
         `Cannot trust ${STATE_FILE}: the log ends in term ${this.#chain.term}, and the newest readable slot says ${this.#hardState.term}`,
@@ -229,20 +229,20 @@ class Recovery {
       for (const kind of FILE_KINDS) this.#files.remove(fileName(sequence, kind));
     }
     if (incoming.length > 0) this.#files.syncDirectory();
-    // The next manifest does not have to list the deleted files: their sequence numbers stay reserved.
+    // The next manifest need not list the files deleted here: their sequence numbers are never reused anyway.
     this.#manifest = { ...this.#manifest, incoming: [] };
   }
 
   /** Finds out up to which entry the log was committed. @param open Headers of the segments that the manifest does not list. */
   #findCommitted(open: readonly SegmentHeader[]): void {
     const files = this.#files;
-    // A segment gets an index and a state delta only after its entries are applied, so the entries of such a segment are committed.
+    // A segment's index and file of state changes are written only after its entries are applied. If they exist, the entries are committed.
     const derived = this.#manifest.segments.findLast(({ isDerived }) => isDerived);
     const marks = open.map((header) => findMarks(files, markRange(files, header)).commitIndex);
     this.#commitIndex = Math.max(this.#hardState.commitIndex, derived?.lastIndex ?? 0, ...marks);
   }
 
-  /** Returns a visitor that indexes the entries of a segment, and applies those that are committed and not in the state yet. */
+  /** Returns a visitor for recovery that indexes a segment's entries, and applies the committed ones that the loaded state does not include. */
   #replayInto(segment: LiveSegment, index: GrowingIndex): EntryVisitor {
     return (bytes, view, at, header, position) => {
       index.addEntry(bytes, view, at, header, position);
@@ -256,7 +256,7 @@ class Recovery {
     };
   }
 
-  /** Opens sealed segments and archives, in log order, and loads or replays what the base snapshot does not contain. */
+  /** Opens sealed segments and archives, in log order, and loads or replays the state changes that are newer than the full snapshot. */
   #recoverSealed(): void {
     const compactedIndex = this.#compacted.index;
     const baseIndex = this.#chain.index;
@@ -273,7 +273,7 @@ class Recovery {
     };
     for (const segment of this.#manifest.segments) {
       openArchives(segment.firstIndex);
-      // Up to the last compacted entry there may be gaps between segments; after it there are none.
+      // Compaction may have removed segments up to the last compacted log entry. After that entry, the segments must follow without gaps.
       if (segment.firstIndex > compactedIndex && this.#previous.index < compactedIndex)
         this.#previous = this.#compacted;
       const isUnbroken = segment.firstIndex === this.#previous.index + 1;
@@ -291,7 +291,7 @@ class Recovery {
       );
   }
 
-  /** Opens one sealed segment, and loads its state delta. If the delta is damaged, replays the segment's entries instead. */
+  /** Opens one sealed segment, and loads its file of state changes. If that file is damaged, replays the segment's entries instead. */
   #recoverSegment(segment: SealedSegment, baseIndex: number): LiveSegment {
     const files = this.#files;
     const { report, fold } = this.#options;
@@ -304,8 +304,8 @@ class Recovery {
       segment.isDerived && (isFolded || (this.#isFolding && isWhole(files, deltaName)));
     if (segment.isDerived && !isFolded) live.deltaBytes = files.size(deltaName) ?? 0;
     const hasDelta = isFolded || files.size(deltaName) !== undefined;
-    // From this segment on, recovery replays log entries instead of loading state deltas. The segment's index and state
-    // delta are rebuilt in the background.
+    // This segment's file of state changes is unusable, so recovery replays log entries from here on. That file and the
+    // segment's index are rebuilt in the background.
     if (segment.isDerived && !hasTables && (this.#isFolding || !hasDelta)) live.isDerived = false;
     if (segment.isDerived && !hasTables && this.#isFolding) {
       if (!this.#isBaseLost) report("delta_rebuilt", { segment: sequence });
@@ -399,9 +399,9 @@ class Recovery {
   }
 
   /**
-   * Handles the loss of acknowledged log entries. A single-node cluster refuses to start. A cluster member becomes a new
-   * incarnation: it has no vote until its peers have given the entries back, and nodes that relied on what it had
-   * acknowledged must ask again.
+   * Handles the loss of acknowledged log entries. A single-node cluster refuses to start. A cluster member gives its data
+   * directory a new id: it has no vote until its peers have given the entries back, and its earlier acknowledgements no
+   * longer count.
    */
   #acceptLoss(tail: Tail, missing: readonly string[]): void {
     const last = tail.fault?.segment ?? tail.live.at(-1);

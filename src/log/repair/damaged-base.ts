@@ -24,13 +24,13 @@ const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 /** The intact part of a damaged base snapshot. */
 export class SalvagedBase {
   readonly #notes: RepairNotes;
-  /** The last compacted log entry, at which the rebuilt base snapshot ends. */
+  /** The last compacted log entry, at which the rebuilt state snapshot ends. */
   readonly #end: ChainEnd;
   readonly #items = new DeltaBuilder();
   /** Whether the part of the damaged snapshot that lists the topics is intact. */
   #hasAllTopics = true;
 
-  /** Reads the base snapshot `name`. Keeps all its items in memory. */
+  /** Reads the damaged state snapshot in the file `name`. Keeps all its intact items in memory. */
   constructor(files: ReadableFiles, name: string, end: ChainEnd, notes: RepairNotes) {
     this.#notes = notes;
     this.#end = end;
@@ -39,7 +39,7 @@ export class SalvagedBase {
     let isPastTopics = false;
     const damaged = (block: CommandCursor): void => {
       this.#hasAllTopics &&= isPastTopics;
-      // One bad byte fails the checksum of a block with a thousand topic names. Keep the names that still look valid.
+      // One bad byte fails the checksum of a whole snapshot block, which can hold a thousand topic names. Keep the names that still look valid.
       while (block.next()) {
         const command = block.kind === COMMAND.topicCreated ? block.control() : undefined;
         if (command?.kind === "topicCreated" && NAME.test(command.name))
@@ -51,7 +51,7 @@ export class SalvagedBase {
       isPastTopics ||= item.kind > COMMAND.topicDeleted && item.kind !== COMMAND.featureLevel;
       notes.take(item);
       if (item.kind === COMMAND.remembered) item.remembered(outcome);
-      // Omit idempotency keys newer than the snapshot, which the log has, and partition end offsets, which `complete` adds.
+      // Omit idempotency keys newer than the rebuilt snapshot: the log still has them. Omit partition end offsets: `complete` recomputes them.
       const isLeftOut =
         item.kind === COMMAND.progressed ||
         (item.kind === COMMAND.remembered && outcome.timestampMs > end.timestampMs);
@@ -71,7 +71,7 @@ export class SalvagedBase {
       for (const { key, firstOffset, nextOffset, bytes: held } of index.ranges()) {
         const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
         const partition = key % PARTITIONS_PER_TOPIC_MAX;
-        // If the snapshot lost topics, recreate the topic of these records. If it had been deleted on purpose, the operator can delete it again.
+        // If the damaged snapshot lost topics, recreate the topic of these records. If it was deleted on purpose, the operator can delete it again.
         const created = this.#hasAllTopics
           ? undefined
           : notes.outline.topicOf({ topicId, partition });

@@ -55,7 +55,7 @@ function metaOf(files: Files, nodeId: string, { membership }: HardState): Meta |
     .find((id) => id !== undefined);
   const member = membership.members.find((known) => known.nodeId === nodeId);
   if (clusterId === undefined || member === undefined) return undefined;
-  // The feature level of the log is not known here, so the rebuilt `meta.json` gets the higher format version.
+  // The log may contain commands that older versions cannot read, so the rebuilt `meta.json` gets the newer format version.
   return { format: dataFormat(1), nodeId, clusterId, incarnation: member.incarnation };
 }
 

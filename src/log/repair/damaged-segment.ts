@@ -131,7 +131,7 @@ export function saltOf(files: ReadableFiles, name: string): number | undefined {
   const sum = view.getUint32(SEGMENT_DATA_START + 4, true);
   const salt = seedOf(head.subarray(SEGMENT_DATA_START + 8), sum);
   const isFrame = readFrame(head, view, SEGMENT_DATA_START, SEGMENT_DATA_START, salt, newFrame());
-  // Any bytes match any checksum under some CRC seed, so the computed seed (salt) counts only if a second write frame matches it too.
+  // The segment's CRC seed was computed from one write header, and any bytes match under some seed. Trust it only if a second header matches too.
   const next = findFrames(files, {
     name,
     salt,

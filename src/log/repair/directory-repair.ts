@@ -46,8 +46,8 @@ export interface RepairPlan {
   /** Number of lost log entries. Besides records, they may have contained changes to topics, groups and keys. */
   readonly lostEntries: number;
   /**
-   * Number of offsets that every partition skips because the end of the log is lost and its length is unknown: more than
-   * can have been assigned. Otherwise 0.
+   * Number of offsets that every partition skips when an unknown amount of the log's end is lost. It is more than the lost part
+   * can have used, so that no offset is assigned twice. 0 if no such loss happened.
    */
   readonly skippedOffsets: number;
   /** The time at which the last intact log entry was written, in milliseconds. */
@@ -74,7 +74,7 @@ class Repair {
   /** Last log index that the base snapshot includes. Segments up to this index need no file of state changes (delta). */
   #baseIndex: number;
   #isBaseLost = false;
-  /** The intact part of a damaged base snapshot. Needed if the log no longer contains everything that the base did. */
+  /** The intact part of a damaged state snapshot. Needed if compaction has removed log entries, so that replay cannot rebuild the state. */
   #salvaged: SalvagedBase | undefined;
   readonly #notes = new RepairNotes();
   /** The segments of the repaired log, in log order. */
@@ -116,7 +116,7 @@ class Repair {
     for (const segment of segments) this.#addSealed(segment);
     for (const archive of archives) this.#addArchive(archive);
     this.#addOpen();
-    // If the beginning of the log was compacted, only the manifest tells which base snapshot and archives replace it.
+    // If the beginning of the log was compacted, only the manifest tells which state snapshot and archive files replace it.
     if (this.#isManifestLost && this.#parts[0]?.sealed.firstIndex !== 1)
       throw unusable(
         `Cannot repair the directory: ${MANIFEST_FILE} is missing or damaged, and the log does not begin at its first entry. Restore a backup, or save the records: ayder export`,
@@ -169,7 +169,7 @@ class Repair {
     while (reader.next()) this.#notes.take(reader.item);
   }
 
-  /** Adds a sealed segment to the repaired log. If its index and state delta are intact, its contents are known even if it is lost. */
+  /** Adds a sealed segment to the repaired log. Even if it is lost, an intact index and file of state changes tell what it contained. */
   #addSealed(segment: SealedSegment): void {
     const { sequence, lastIndex, validBytes, isDerived } = segment;
     const name = fileName(sequence, "log");
@@ -201,7 +201,7 @@ class Repair {
       this.#notes.lostEntries += lastIndex - found.sealed.lastIndex;
       this.#notes.lostBytes += validBytes - found.sealed.validBytes;
     }
-    // The manifest describes the end of the segment, even if its last entries are lost.
+    // Keep the segment's last index, term and checksum from the manifest, even if its last entries are lost.
     const { terms, firstIndex, validBytes: wholeBytes } = found.sealed;
     const sealed = { ...segment, terms, firstIndex, validBytes: wholeBytes, isDerived: true };
     this.#add({ ...found, sealed });
@@ -270,7 +270,8 @@ class Repair {
         continue;
       }
       if (found === undefined) {
-        // If the segment header is valid, the segment's first write was torn. Recovery truncates that, so report no problem.
+        // The segment has no readable entry. If its header is valid, its first write was torn: recovery truncates a torn
+        // write, so report no problem.
         if (header === undefined) this.#notes.problems.push(`${name}: nothing in it can be read`);
         this.#hopeless.push(name);
         tornBytes += writtenTo;
@@ -371,7 +372,7 @@ class Repair {
     files.syncDirectory();
   }
 
-  /** The base snapshot for the repaired log: the present one, none, or a new one made from the intact parts. */
+  /** The full state snapshot for the repaired log: the present one, none, or a new one made from the intact parts of the damaged one. */
   #rebuildBase(): BaseFile | null {
     const { base, compacted } = this.#manifest;
     if (!this.#isBaseLost) return base;

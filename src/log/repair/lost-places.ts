@@ -10,14 +10,15 @@ import type { ArchivePart, SegmentPart } from "./parts.ts";
 
 /** Minimum number of bytes that a record takes in the log. */
 export const RECORD_BYTES_MIN = 2;
-/** Most offsets that one lost log byte can stand for in a rocket (in-memory) topic: a command of over 66 bytes reserves 65,536 offsets. */
+/** Upper bound for the offsets that an in-memory topic can have reserved per lost log byte: a command of over 66 bytes reserves 65,536. */
 const ROCKET_OFFSETS_PER_BYTE = 1000;
 
 /** Creates a placeholder segment for lost log entries up to `chain`, and for lost offsets. */
 export type MakeLost = (firstIndex: number, chain: ChainEnd, gaps: readonly Gap[]) => SegmentPart;
 
 /**
- * Covers every lost live offset of every partition with a placeholder segment. Each end offset advances by more offsets than can have been lost.
+ * Adds placeholder segments for all lost offsets that were not deleted anyway. If a partition's end may be lost, its end
+ * offset advances by more than can have been lost.
  * @returns The segments in log order, including the placeholders for lost entries.
  */
 export function coverLost(

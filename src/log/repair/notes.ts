@@ -1,5 +1,5 @@
-// Collects what a repair finds in a data directory: problems, lost records, and commands that the state needs and no file
-// contains any more.
+// Collects what a repair finds in a data directory: problems, lost records, and replacements for lost commands that later
+// commands depend on, such as a topic's creation.
 
 import { ByteWriter, viewOf } from "../../lib/bytes.ts";
 import {
@@ -40,7 +40,7 @@ export class RepairNotes {
   /** The file of state changes into which a repair writes replacements for lost commands, such as a topic's creation. */
   mending: DeltaBuilder | undefined;
   readonly #lost: LostRecords[] = [];
-  /** The value of `lostBytes` at each partition's last readable command. The partition's losses before that command are already known. */
+  /** For each partition, the count of lost log bytes (`lostBytes`) at its last readable command. Only bytes lost later can hide more records. */
   readonly #lostBefore = new Map<number, number>();
   /** Topics whose `topicCreated` command is lost, each with the command that replaces it. */
   readonly #created = new Map<
@@ -61,8 +61,8 @@ export class RepairNotes {
   mend(command: ControlCommand): void {
     const into = this.mending;
     if (into === undefined) return;
-    // Later commands may show that the lost topic has more partitions. So it is recreated where it was first needed, with
-    // the final number of partitions.
+    // A topic whose creation command is lost is recreated at the place in the log where it was first needed. Later commands
+    // may show that it has more partitions, so keep the first place and the newest command.
     if (command.kind === "topicCreated") {
       const first = this.#created.get(command.topicId);
       this.#created.set(command.topicId, { into: first?.into ?? into, command });

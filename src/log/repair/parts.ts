@@ -23,9 +23,9 @@ export interface SegmentPart {
   readonly sealed: SealedSegment;
   readonly salt: number;
   readonly index: SegmentIndex;
-  /** The contents of the segment's new state delta; absent if its index and delta are intact. */
+  /** The contents of the segment's new file of state changes; absent if the existing file and the segment's index are intact. */
   readonly delta?: DeltaBuilder;
-  /** Whether the repair writes a new header for the file, and pads the file with zeros if it was truncated. */
+  /** Whether the repair writes a new header for the segment file, and pads the file with zeros if it was truncated. */
   readonly isMade: boolean;
 }
 
@@ -36,7 +36,7 @@ export interface ArchivePart {
   readonly isMade: boolean;
 }
 
-/** Reads the intact log entries of a segment, and builds its index and state delta from them. Undefined if no entry is intact. */
+/** Reads the intact log entries of a segment, and builds its index and its state changes from them. Undefined if no entry is intact. */
 export function readPart(
   files: ReadableFiles,
   notes: RepairNotes,
@@ -100,8 +100,8 @@ export function readPart(
 }
 
 /**
- * Adds a log entry's commands to the repair's findings, and notes which records are lost before and in the entry. Returns
- * whether the entry's own records are intact.
+ * Adds a log entry's commands to the repair's findings. Notes lost records: offset gaps before the entry, and damaged batches
+ * in it. Returns whether the entry's own records are intact.
  */
 function takeCommands(
   notes: RepairNotes,
@@ -150,7 +150,7 @@ export function lostPart(
     lastTimestampMs: chain.timestampMs,
     previousChecksum: 0,
     terms: [],
-    // The placeholder segment contains zeros, which are not a valid log entry.
+    // Give the placeholder segment one entry header of zeros. That is not a valid log entry, so a read of the lost range fails.
     validBytes: SEGMENT_DATA_START + ENTRY_HEADER_BYTES,
     isDerived: true,
   };

@@ -70,7 +70,7 @@ export interface SalvageOptions {
   /** Salvage ignores the log entries after this index. */
   readonly lastIndex?: number;
   /**
-   * Called with every salvaged command and the log index up to which it is valid: first the commands of saved state, then
+   * Called with every salvaged command and the log index up to which it is valid: first the commands of state snapshots, then
    * those of log entries, roughly in log order. The command is valid only during the call.
    */
   readonly onCommand?: (command: CommandCursor, index: number) => void;
@@ -89,7 +89,7 @@ export class Salvage {
   readonly #floors = new Map<number, number>();
   /** For each partition, the offset after the last record that was salvaged. */
   readonly #ends = new Map<number, number>();
-  /** The next offset of each partition, according to the saved state. */
+  /** The next offset of each partition, according to the state snapshots on disk. */
   readonly #expectedEnds = new Map<number, number>();
 
   #logFiles: readonly SalvagedFile[] | undefined;
@@ -163,7 +163,7 @@ export class Salvage {
     return { ...place, bytes, start, end };
   }
 
-  /** Reads topic names, topic deletions and start offsets from base snapshots and deltas. A damaged file is read up to the damage. */
+  /** Reads topic names, topic deletions and start offsets from full and incremental state snapshots. A damaged file is read up to the damage. */
   #readStateFiles(commands: CommandCursor): void {
     for (const name of this.#files.list()) {
       const kind = parseFileName(name)?.kind;
@@ -207,7 +207,7 @@ export class Salvage {
       if (file.firstIndex !== never) files.push(file);
     }
     const segments = files.filter(({ isArchive }) => !isArchive);
-    // When uncommitted entries were truncated, the log continued in a new segment. The old segment may still contain them.
+    // After a truncation the log continues in a new segment, but the old file may still hold the truncated entries. End it where the new begins.
     for (const file of segments)
       for (const later of segments)
         if (later.sequence > file.sequence && later.firstIndex > file.firstIndex)

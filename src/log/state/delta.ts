@@ -9,7 +9,7 @@ import { KeyItems } from "./key-items.ts";
 import { MessageItems } from "./message-items.ts";
 import { compareItems, copyItem, isWindowItem, replaces, StateFileWriter } from "./state-file.ts";
 
-/** Builds a segment's state delta by collecting the last change of each state object: topic, group, key and so on. */
+/** Builds a segment's file of state changes (delta) by collecting the last change of each topic, group, key and so on. */
 export class DeltaBuilder {
   readonly #keyed = new Map<string, Uint8Array>();
   readonly #keys = new KeyItems();
@@ -41,7 +41,8 @@ export class DeltaBuilder {
       earlier.next();
       if (!replaces(item, earlier)) return;
       if (item.kind === COMMAND.groupCommitted && earlier.kind !== COMMAND.groupCommitted) {
-        // Older state files may have the consumer group's offset from before its deletion. `groupReset` tells a merge to ignore that offset.
+        // The consumer group commits after a deletion or reset. Store the commit as `groupReset`, so that it overrides a
+        // higher offset in older snapshots.
         const begun = copyItem(item);
         begun[0] = COMMAND.groupReset;
         this.#keyed.set(key, begun);
@@ -73,7 +74,7 @@ export class DeltaBuilder {
     const writer = new StateFileWriter(files, name);
     const put = ({ bytes, start, bodyEnd }: CommandCursor): void =>
       writer.item(bytes, start, bodyEnd);
-    // A state delta's items are written in the order of their command kinds: keys, then queues, then queue messages.
+    // State changes are written in the order of their command kinds: key-value keys, then work queues, then queue messages.
     for (const item of items) if (item.kind < COMMAND.queueSet) put(item);
     this.#keys.write(writer);
     for (const item of items) if (item.kind >= COMMAND.queueSet) put(item);

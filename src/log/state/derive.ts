@@ -1,4 +1,4 @@
-// Writes the index and the state delta of a sealed segment. The manifest does not list these files yet, so the job can be interrupted at any point.
+// Writes a sealed segment's index and file of state changes. The manifest does not list them yet, so the job can be interrupted at any point.
 
 import type { Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
@@ -9,7 +9,7 @@ import { verifySegment } from "../format/segment-scan.ts";
 import type { DeriveJob } from "../jobs.ts";
 import { DeltaBuilder } from "./delta.ts";
 
-/** Runs a `derive_segment` job: writes a sealed segment's index and state delta. Throws `FileError` if the segment is damaged. */
+/** Runs the job that writes a sealed segment's offset index and its file of state changes. Throws `FileError` if the segment is damaged. */
 export function deriveSegment(files: Files, job: DeriveJob): void {
   const index = new GrowingIndex();
   const delta = new DeltaBuilder();
@@ -21,7 +21,7 @@ export function deriveSegment(files: Files, job: DeriveJob): void {
   writeTables(files, job, index, delta, end);
 }
 
-/** Writes the index and the state delta of a segment that ends at `end`. Replaces files that an interrupted job has left. */
+/** Writes the index and the file of state changes of a segment that ends at `end`. Replaces files that an interrupted job has left. */
 export function writeTables(
   files: Files,
   { sequence, clusterId }: { readonly sequence: number; readonly clusterId: string },

@@ -1,19 +1,19 @@
-// Collects the last change of each key-value key in one segment, for its state delta. There may be half a million keys, so
-// their commands are in one buffer, with only a string and a number per key.
+// Collects the last change of each key-value key in one segment, for the segment's file of state changes. There may be half a
+// million keys, so their commands are in one buffer, with only a string and a number per key.
 
 import { ByteWriter, decodeLatin1, viewOf } from "../../lib/bytes.ts";
 import { CommandCursor } from "../../model/command-codec.ts";
 import { kvKeyOf } from "../../model/kv-codec.ts";
 import type { StateFileWriter } from "./state-file.ts";
 
-/** Collects a segment's key-value changes, and writes the last change of each key in the sort order of a state delta. */
+/** Collects a segment's key-value changes, and writes the last change of each key, sorted, to the segment's file of state changes. */
 export class KeyItems {
   readonly #items = new ByteWriter(1 << 12);
   /** Buffer position of the last change of each key, by namespace id and key. Each character of the key string stands for one byte. */
   readonly #places = new Map<number, Map<string, number>>();
   readonly #known = new CommandCursor();
 
-  /** Adds a key-value change to the segment's state delta. Changes must come in log order. */
+  /** Adds a key-value change to the state changes collected for a segment. Changes must come in log order. */
   add(item: CommandCursor): void {
     const places = this.#places.get(item.topicId) ?? new Map<string, number>();
     this.#places.set(item.topicId, places);

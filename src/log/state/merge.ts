@@ -15,7 +15,7 @@ import { fileName } from "../format/files.ts";
 import type { MergeJob } from "../jobs.ts";
 import { compareItems, replaces, StateFileReader, StateFileWriter } from "./state-file.ts";
 
-/** Runs a `merge_base` job. Returns the size of the new base snapshot and the last index that it includes. */
+/** Runs the job that merges incremental state snapshots into a new full one. Returns the new snapshot's size and last log index. */
 export function mergeBase(
   files: Files,
   job: MergeJob,
@@ -46,7 +46,7 @@ export function mergeBase(
 /** Merges the sorted sections of state files: keeps the newest item of each object, sums partition sizes, and omits deleted topics. */
 function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter): void {
   const liveTopics = new Set<number>();
-  /** By namespace id, the `cas` up to which tombstones have expired (the floor). Floor items sort before the keys. */
+  /** By namespace id, the key version (`cas`) up to which tombstones have expired. The merge reads these values before it reads any key. */
   const floors = new Map<number, number>();
   const liveQueues = new Set<number>();
   const scratch = new ByteWriter();
@@ -80,7 +80,7 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
   }
 }
 
-/** Whether a saved command must be kept in a full snapshot, which has no older state to override. */
+/** Whether a state change must be kept when incremental snapshots are merged into a full one, which has no older state to override. */
 function isKept(
   item: CommandCursor,
   liveTopics: ReadonlySet<number>,
@@ -121,9 +121,9 @@ const KEEP_ALL = {
 } as const;
 
 /**
- * Merges the idempotency keys of all state files in log order. Omits the keys that were evicted since, under the settings
- * of each moment, as when commands are applied. Keys are evicted oldest first, so the remaining ones are the end of the
- * list. They are written after settings that evict nothing, and before the settings that are valid now.
+ * Merges the idempotency keys of all state snapshots in log order. Omits the keys that were evicted, by replaying the eviction
+ * limits that were in effect at each point of the log. Eviction is oldest first, so the remaining keys are the end of the
+ * list. The output is: limits that evict nothing, then the remaining keys, then the current limits.
  */
 function mergeWindow(sources: readonly StateFileReader[], writer: StateFileWriter): void {
   const scratch = new ByteWriter();

@@ -1,4 +1,4 @@
-// Collects the last change of each work queue message in one segment, for its state delta. There may be a million
+// Collects the last change of each work queue message in one segment, for its file of state changes. There may be a million
 // messages, so their commands are in one buffer. A message that the queue first saw and also settled in this segment is
 // left out: no older file has it.
 
@@ -13,7 +13,7 @@ const PARTITIONS = 1 << 16;
 const isFirst = (item: CommandCursor): boolean =>
   item.kind === COMMAND.messageHeld && isNewMessage(item);
 
-/** Collects a segment's changes to work queue messages, and writes the last change of each in the sort order of a state delta. */
+/** Collects a segment's changes to work queue messages, and writes the last change of each, sorted, to the segment's file of state changes. */
 export class MessageItems {
   readonly #items = new ByteWriter(1 << 12);
   /**
@@ -21,10 +21,10 @@ export class MessageItems {
    * position) when the queue first saw the message in this segment.
    */
   readonly #places = new Map<number, Map<number, number>>();
-  /** Reusable buffer positions, freed by work queue messages that were first seen and settled within this segment. */
+  /** Free positions in the buffer of work queue changes. A message frees its position if it is first seen and settled in the same segment. */
   readonly #free: number[] = [];
 
-  /** Adds a change of a work queue message to the segment's state delta. Changes must come in log order. */
+  /** Adds a change of a work queue message to the state changes collected for a segment. Changes must come in log order. */
   add(item: CommandCursor): void {
     const key = item.topicId * PARTITIONS + item.partition;
     const places = this.#places.get(key) ?? new Map<number, number>();

@@ -35,7 +35,7 @@ export const STATE_BLOCK_HEADER_BYTES = 8;
 /** A state file is synced after every this many bytes, so that a concurrent fsync of the log does not have to wait for more. */
 const SYNC_BYTES = 1 << 20;
 
-/** The header of a state file: a delta or a base snapshot. */
+/** The header of a state file: a full or an incremental snapshot of the state. */
 export interface StateFileHeader {
   readonly sequence: number;
   readonly clusterId: string;
@@ -66,7 +66,7 @@ function encodeHeader(
   return bytes;
 }
 
-/** Writes a delta or base snapshot item by item. The file is not valid until `finish` has written the header. */
+/** Writes a full or incremental state snapshot item by item. The file is not valid until `finish` has written the header. */
 export class StateFileWriter {
   readonly #files: Files;
   readonly #name: string;
@@ -75,7 +75,7 @@ export class StateFileWriter {
   #keyedEnd = 0;
   #unsynced = 0;
 
-  /** Creates the state file. The caller must have removed any file of this name that an interrupted job has left. */
+  /** Creates the file for a state snapshot. The caller must have removed any file of this name that an interrupted job has left. */
   constructor(files: Files, name: string) {
     this.#files = files;
     this.#name = name;
@@ -121,7 +121,7 @@ export class StateFileWriter {
   }
 }
 
-/** Reads a delta or base snapshot item by item, with one block in memory at a time. */
+/** Reads a full or incremental state snapshot item by item, with one block in memory at a time. */
 export class StateFileReader {
   readonly header: StateFileHeader;
   /** The state file's current item, which `next` has read. */
@@ -206,7 +206,7 @@ export class StateFileReader {
   }
 }
 
-/** Reads and verifies a whole base snapshot. Throws `FileError` if it is damaged. */
+/** Reads and verifies a whole state snapshot file. Throws `FileError` if it is damaged. */
 export function verifyBase(files: ReadableFiles, name: string): void {
   const reader = new StateFileReader(files, name);
   while (reader.next());
@@ -228,7 +228,7 @@ function keyKind(kind: number): number {
   return kind === COMMAND.kvDeleted ? COMMAND.kvPut : kind;
 }
 
-/** Number of bytes at the start of a command's body that identify its object, excluding trailing names. */
+/** Number of bytes at the start of a command's body that identify what it changes, such as a topic id. A name that follows is not counted. */
 function keyFixedBytes(kind: number): number {
   switch (kind) {
     case COMMAND.topicCreated:
@@ -243,10 +243,10 @@ function keyFixedBytes(kind: number): number {
   }
 }
 
-/** Compares state file items by kind, then by topic, partition, group; namespace, key; or queue, partition, offset. 0: same object. */
+/** Orders snapshot items by kind, then by object: (topic, partition, group), (namespace, key) or (queue, partition, offset). 0: same object. */
 export function compareItems(left: CommandCursor, right: CommandCursor): number {
   const kind = keyKind(left.kind) - keyKind(right.kind);
-  // The state has only one cluster membership and one feature level, so two items of such a kind describe the same object.
+  // There is only one cluster membership and one feature level. So two snapshot items that both set one of them compare as equal.
   if (kind !== 0 || left.kind === COMMAND.configured || left.kind === COMMAND.featureLevel)
     return kind;
   const topic = left.topicId - right.topicId;

@@ -13,7 +13,7 @@ export class ManifestOwner {
   #nextSequence: number;
   /** The next unused file sequence number (`nextSequence`), according to the manifest on the disk. */
   savedSequence: number;
-  /** Callbacks of manifests that could not be written because the disk was full. The manifest on disk is still correct. */
+  /** Callbacks that wait for a manifest write which failed because the disk was full. The older manifest on disk is still correct. */
   readonly #unwritten: (() => void)[] = [];
   readonly #jobs: DiskJobs;
   readonly #space: DiskSpace;

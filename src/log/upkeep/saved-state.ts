@@ -41,8 +41,8 @@ export class SavedState {
   }
 
   /**
-   * Saves the newest Raft term and vote again, together with the `nextSequence` of the manifest that is on the disk now.
-   * Then calls `then`, even if the disk is full.
+   * Saves the newest Raft term and vote again, together with the next file sequence number of the manifest now on disk, so that
+   * recovery can detect an older manifest. Then calls `then`, even if the disk is full.
    */
   nameManifest(then: () => void): void {
     this.#write(this.#newest, () => {
@@ -61,7 +61,7 @@ export class SavedState {
     const position = stateSlotPosition(counter);
     this.#jobs.run({ kind: "write_slot", name: STATE_FILE, position, bytes }, (error) => {
       if (error?.kind === "no_space") {
-        // On a copy-on-write file system even an overwrite needs free space. Only the newest Raft state is retried.
+        // The disk is full: on a copy-on-write file system even an overwrite needs free space. Free some, and retry only the newest Raft state.
         this.#space.makeRoom();
         if (counter === this.#counter) this.#unsaved = state;
         return then(false);

@@ -18,7 +18,7 @@ export class Scrubber {
   readonly #manifest: ManifestOwner;
   readonly #failed: (error: FileError, segment?: LiveSegment) => undefined;
 
-  /** @param options.failed Called when a file is damaged or cannot be read. Without a segment, the file is the base snapshot. */
+  /** @param options.failed Called when a file is damaged or cannot be read. If no segment is passed, that file is the state snapshot. */
   constructor(options: {
     readonly segments: SegmentSet;
     readonly clusterId: string;
@@ -34,7 +34,7 @@ export class Scrubber {
   }
 
   /**
-   * Verifies the next sealed segment, and after the last of them the base snapshot. Does nothing while another file is being
+   * Verifies the next sealed segment, and after the last of them the full state snapshot. Does nothing while another file is being
    * verified.
    */
   next(): void {
@@ -62,7 +62,7 @@ export class Scrubber {
   }
 
   /**
-   * Verifies the base snapshot, unless another file is being verified. A damaged snapshot stops the node: no other file contains the
+   * Verifies the full state snapshot, unless another file is being verified. A damaged snapshot stops the node: no other file contains the
    * state at its index, and it cannot be used to re-sync another node.
    */
   base(): void {
@@ -73,7 +73,7 @@ export class Scrubber {
     this.#isBusy = true;
     this.#jobs.run({ kind: "verify_base", name: fileName(base.sequence, "base") }, (error) => {
       this.#isBusy = false;
-      // The base snapshot may have been replaced while the scrub job verified it.
+      // Ignore a failed verification if a newer state snapshot has replaced the verified one in the meantime.
       if (error === undefined || this.#manifest.current.base !== base) return undefined;
       return this.#failed(error);
     });

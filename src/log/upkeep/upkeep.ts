@@ -1,5 +1,5 @@
-// Background work of the log: it preallocates the next segment, writes the index and delta of sealed segments, and merges deltas into
-// the base snapshot. Jobs run one at a time on another thread. Each can be interrupted and run again.
+// Background work of the log: it preallocates the next segment, writes each sealed segment's index and incremental state snapshot, and
+// merges those snapshots into a full one. Jobs run one at a time on another thread. Each can be interrupted and run again.
 
 import { assert } from "../../lib/assert.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
@@ -47,7 +47,7 @@ export class Upkeep {
   /** Called after compaction has removed files: old log entries are gone, or records have moved. */
   onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
   readonly reclaimer: Reclaimer;
-  /** Number of times since startup that state deltas were merged into a new base snapshot. */
+  /** Number of times since startup that incremental state snapshots were merged into a new full snapshot. */
   merges = 0;
   /** The log's background file jobs that are in progress. */
   readonly jobs: DiskJobs;
@@ -107,7 +107,7 @@ export class Upkeep {
       reclaimed: (olds) => this.#reclaimed(olds),
       onDamage: (segment, message) => this.onDamage(segment, message),
     });
-    // The next segment is not preallocated until the first `maintain`, so that saving a vote in an election does not wait for it.
+    // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
   /** Whether the disk has too little free space to accept more records. */
@@ -115,7 +115,7 @@ export class Upkeep {
     return this.space.freeBytes < this.reserveBytes;
   }
 
-  /** With less free disk space than this, the node refuses new records. Compaction may need room for a second base snapshot beside the present one. */
+  /** With less free disk space than this, the node refuses new records. Includes room for compaction to write a second state snapshot. */
   get reserveBytes(): number {
     return this.#limits.reserveBytes + (this.manifest.current.base?.bytes ?? 0);
   }
@@ -153,9 +153,9 @@ export class Upkeep {
   }
 
   /**
-   * The snapshot files from which another node can re-sync: archives, and the segments that have an index, without a gap
-   * after the last compacted entry. Undefined if there are none. Compaction may remove these files later, so the caller
-   * must open them in the same turn of the event loop.
+   * The snapshot files from which another node can re-sync: the archives, and the indexed segments up to the first gap after
+   * the last compacted entry. Undefined if there are none. Compaction may remove these files later, so the caller must open
+   * them before it yields to the event loop.
    */
   offer(): OfferedFiles | undefined {
     const { compacted } = this.#segments;
@@ -186,7 +186,7 @@ export class Upkeep {
     );
     this.jobs.run({ kind: "remove_files", names }, (error) => {
       if (error !== undefined) return this.#jobFailed(error);
-      // The next manifest does not have to list the deleted files.
+      // The files are deleted now, so take them off the manifest's list of files to delete. The next manifest write saves this.
       const { incoming } = this.manifest.current;
       this.manifest.note({ incoming: incoming.filter((sequence) => !gone.has(sequence)) });
       return undefined;
@@ -218,7 +218,7 @@ export class Upkeep {
     };
   }
 
-  /** Replaces a damaged segment by its repaired copy, which has an index and a state delta. */
+  /** Replaces a damaged log segment by its repaired copy. The copy's index and its file of state changes must already exist. */
   replaceSegment(old: LiveSegment, fresh: LiveSegment, then: () => void): void {
     const { sequence } = fresh;
     fresh.isDerived = true;
@@ -247,15 +247,15 @@ export class Upkeep {
 
   /** Updates the manifest after the log was truncated. All remaining segments are sealed now, and the files of the `dropped` segments are removed. */
   cut(dropped: readonly LiveSegment[], then: () => void): void {
-    // The manifest's `incoming` files are about to be deleted, so they must not be listed as segments again.
+    // Leave out the segments that the manifest marks for deletion (`incoming`): they must not be listed as part of the log again.
     const { incoming } = this.manifest.current;
     const kept = this.#segments
       .all()
       .filter(({ kind, sequence }) => kind === "log" && !incoming.includes(sequence));
     const underived = this.#underived.filter((segment) => !dropped.includes(segment));
     this.#underived.splice(0, this.#underived.length, ...underived);
-    // Raise `nextSequence`, and save it with the Raft state too. Recovery can then recognise an older manifest that was restored
-    // from a copy, which would bring back the entries that are truncated here.
+    // Use up a file sequence number, and save the raised counter with the Raft state too. Recovery can then recognise an older
+    // manifest that was restored from a copy, which would bring back the log entries that are truncated here.
     this.manifest.allocate();
     const openFrom = (this.#spare ?? this.#preparing)?.sequence ?? this.manifest.nextSequence;
     this.manifest.change({ segments: kept.map(sealedOf), openFrom }, () => {
@@ -267,7 +267,7 @@ export class Upkeep {
 
   /**
    * Starts the log's background work that is due.
-   * @param appliedIndex Indexes and state deltas are written only for segments that are applied and synced.
+   * @param appliedIndex A segment gets its offset index and its file of state changes only once it is applied and synced.
    */
   maintain(appliedIndex: number, syncedIndex: number): void {
     // Background jobs need free disk space for at least one segment. `askRoom` detects when there is enough again.
@@ -467,8 +467,8 @@ export class Upkeep {
    */
   #jobFailed(error: FileError, segment?: LiveSegment): undefined {
     if (error.kind === "damaged" && segment !== undefined) {
-      // A damaged segment that has an index can stay in use: only its damaged records cannot be served. A segment without
-      // an index would be needed to rebuild the state at the next start.
+      // A damaged segment whose index and file of state changes exist can stay in use: only its damaged records cannot be served.
+      // Without those files, the next start would have to replay the damaged entries.
       if (this.onDamage(segment, error.message) || segment.isDerived) return undefined;
     }
     if (error.kind === "damaged") return this.manifest.condemn(error.message);

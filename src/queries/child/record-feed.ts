@@ -14,7 +14,7 @@ import type { NodeChannel } from "./node-channel.ts";
 const NOTHING = new Uint8Array(0);
 const NO_HEADERS: Fields = {};
 
-/** A query's cursor over the records of one partition. The cursor object also represents its current record to the query. */
+/** A query's cursor over the records of one partition. The query also reads the fields of the current record from this object. */
 export class PartitionFeed implements StreamRecord {
   readonly partition: number;
   readonly cursor = new RecordCursor();
@@ -45,7 +45,7 @@ export class PartitionFeed implements StreamRecord {
   #slices: RecordSlice[] = [];
   #walked = 0;
   #hasEnded = false;
-  /** Whether the next fetched records must be buffered even if they exceed `#keptBytesMax`. */
+  /** Whether the next records fetched for this partition of the query must stay in memory even if they exceed its buffer limit. */
   #mustKeep: boolean;
   readonly #isAlone: boolean;
 
@@ -87,7 +87,7 @@ export class PartitionFeed implements StreamRecord {
     return !this.hasRecord && this.position >= this.#endOffset;
   }
 
-  /** Moves the cursor to the partition's next record, unless the current record is unconsumed. `fill`: records must be fetched first. */
+  /** Moves the cursor to the partition's next record, unless the current record is unconsumed. Returns `fill` if records must be fetched first. */
   step(): "record" | "fill" | "end" {
     if (this.hasRecord) return "record";
     for (;;) {

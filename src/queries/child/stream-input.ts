@@ -76,7 +76,7 @@ export class StreamInput {
     return [`Only ${consumed} records were read: set ${this.#name}.limit to read more, or all`];
   }
 
-  /** The coverage of a query's result: `all` when it read every existing record of the requested partitions; `page` otherwise. */
+  /** The coverage of a query's result: `all` when it read every existing record of the requested partitions; `page` when it read only a part. */
   get covers(): "all" | "page" {
     return this.source.isFromStart && this.feed.isAtEnd ? "all" : "page";
   }

@@ -66,7 +66,7 @@ export class FileSender {
   readonly #options: SendOptions;
   readonly #sending = new Map<string, Sending>();
   readonly #failedMs = new Map<string, number>();
-  /** By follower: when a snapshot was last judged too large, compared with the log entries that the follower lacks. */
+  /** By follower: when the leader last decided against sending a snapshot, because it was much larger than the log entries the follower lacks. */
   readonly #tooMuchMs = new Map<string, number>();
   readonly #pieces: Uint8Array[] = [];
 
@@ -102,7 +102,7 @@ export class FileSender {
       return known.offer;
     }
     const offered = filesOf(offer);
-    // New entries arrive during each snapshot transfer. Sending a new snapshot for those few entries would loop for ever.
+    // Send no snapshot that is much larger than the entries the follower lacks: entries arrive during each transfer, so transfers would never end.
     if (
       offered.reduce((sum, { bytes }) => sum + bytes, 0) >
       this.#options.tuning.filesPerEntriesMax * entryBytes
@@ -155,7 +155,7 @@ export class FileSender {
         sending.unsent.push({ send, done });
         this.#flush(sending);
       },
-      // After a failed read no piece is sent: the follower times out, and then gets a new snapshot offer.
+      // If reading the snapshot file fails, send nothing: the follower times out, and then is offered a snapshot again.
       (error: unknown) => {
         this.#options.log.readFailed(offered.name, error);
         done();
@@ -294,7 +294,7 @@ export class FileReceiver {
     this.#begin(from, index);
   }
 
-  /** Called when a peer connects. If the peer was sending a snapshot, this node must check that its files are unchanged. */
+  /** Called when a peer connects. If it was sending this node a snapshot, asks for the file list again: it may have restarted with other files. */
   met(from: string): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.offer === undefined) return;

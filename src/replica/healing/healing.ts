@@ -84,7 +84,7 @@ export class Healing {
       .sort((left, right) => Number(right === raft.leaderId) - Number(left === raft.leaderId));
   }
 
-  /** The received snapshot, if it is ahead of this node's log. Declines a snapshot that is not. */
+  /** Returns the received snapshot if it is ahead of this node's log. Otherwise declines the snapshot and returns undefined. */
   newerFiles(): IncomingFiles | undefined {
     const incoming = this.#incoming;
     if (incoming === undefined) return undefined;
@@ -161,7 +161,7 @@ export class Healing {
         break;
       case "filesEnded":
         this.#sender.end(from, !message.isInstalled);
-        // The follower did not install the snapshot, so its files may be damaged: verify this node's own copy first.
+        // The follower did not install the snapshot, perhaps because it is damaged: verify this node's own state snapshot file.
         if (!message.isInstalled) this.#consensus.log.scrubBase();
         this.#consensus.drive(
           message.isInstalled

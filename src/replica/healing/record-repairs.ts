@@ -54,8 +54,8 @@ export class RecordRepairs {
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
     if (!log.mayKeepRecordsAlone(damaged)) {
-      // The damaged segment's entries are needed until a base snapshot includes their state changes. If those changes were
-      // never saved to a delta file, no snapshot can include them, so the repair is impossible.
+      // The damaged segment's log entries are needed until a full state snapshot includes their state changes. If the segment's
+      // file of state changes was never written, no snapshot can include them, so the repair is impossible.
       if (damaged.isDerived) log.wantBase();
       else log.giveUp(damaged);
       return;

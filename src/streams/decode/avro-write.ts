@@ -63,7 +63,7 @@ export function writeAvro(
 ): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
   if (value === undefined) throw new DecodeError(`Nothing at ${place}`);
-  // Only values from Avro schema defaults count against the limit of values: the record's length already limits all others.
+  // Count only values from Avro schema defaults against the limit on decoded values. The record's length already limits all others.
   if (form.isDefault) into.budget.spend(1);
   switch (type.kind) {
     case "null":

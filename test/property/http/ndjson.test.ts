@@ -12,7 +12,7 @@ function simpleLines(body: string): string[] {
     if (line === "") return [];
     if (line.length < 2 || !line.startsWith('"') || !line.endsWith('"')) return [line];
     const inner = line.slice(1, -1);
-    // Without escapes, the value is the text between the quotes, even if it is not UTF-8.
+    // If an NDJSON line is a quoted string without escapes, the record's value is the bytes between the quotes, even if they are not UTF-8.
     // biome-ignore lint/suspicious/noControlCharactersInRegex: JSON strings may not have them.
     if (!/["\\\u0000-\u001f]/.test(inner)) return [inner];
     try {

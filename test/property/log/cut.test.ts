@@ -199,7 +199,7 @@ class World {
         (error: unknown) => errors.push(error),
       )
       .catch((error: unknown) => errors.push(error));
-    // Run only microtasks until the read is done, because the log returns only the positions of the entries.
+    // The simulated disk completes reads in microtasks, so run microtasks until the read of the log entries is done.
     for (let i = 0; i < 1000 && !isDone && errors.length === 0; i++) drainMicrotasks();
     if (errors.length > 0) throw errors[0];
     expect(isDone).toBe(true);

@@ -1,4 +1,4 @@
-// Builds log entries with the batcher, and checks that decoding them returns the added records and commands.
+// Batches records and commands into log entries, and checks that decoding the entries returns the same records and commands.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

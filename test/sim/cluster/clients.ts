@@ -1,7 +1,7 @@
-// The clients of a simulated cluster. Each runs one request at a time on any node, follows redirects, repeats requests that certainly
-// had no effect, and repeats requests with an unknown outcome only if they have an idempotency key. A model of the
-// committed log (the ledger) checks
-// every reply at once, and all replies form a history that is checked at the end.
+// The clients of a simulated cluster. Each runs one request at a time on any node, follows redirects, repeats requests
+// that certainly had no effect, and repeats requests with an unknown outcome only if they have an idempotency key. Every
+// reply is checked at once against a model of the committed log, and all replies form a history that is checked at the
+// end.
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import { fail, type Result, succeed } from "../../../src/lib/result.ts";

@@ -171,7 +171,7 @@ export class ClusterFaults {
     if (membership?.members.some(({ isReturning }) => isReturning) === true) return false;
     const voters = this.#world.voters();
     if (!voters.includes(node.id)) return true;
-    // Allow no data loss while a voter has an outdated membership: it may need more of the old voters than remain.
+    // Inject no data loss while a voter has an outdated membership: a majority of that old membership may then be out of reach.
     const epoch = membership?.epoch ?? 1;
     const isKnown = (one: ClusterNode): boolean => one.isLossy || one.epoch === epoch;
     if (!nodes.filter(({ id }) => voters.includes(id)).every(isKnown)) return false;
@@ -215,7 +215,7 @@ export class ClusterFaults {
     const names = copy.files
       .list()
       .filter((name) => kinds.test(name) && files.size(name) !== undefined);
-    // An old Raft state file may lack the node's last vote. Restoring only that file is safe if the log contains the same term.
+    // An old Raft state file may lack the node's last vote. Restore that file alone only if the log has an entry of the current term.
     const isVoteKnown = readPromises(files).state.term <= (node.durableEnd()?.term ?? 0);
     const name = this.#pick(names.sort());
     if (name === undefined || this.#prng.chance(0.5) || (name === STATE_FILE && !isVoteKnown)) {
@@ -232,7 +232,7 @@ export class ClusterFaults {
 
   /**
    * Whether the cluster can detect that a node restarts on an old copy of its data directory. For that, every other voter must
-   * have saved that the node had a longer log than the copy, or another incarnation.
+   * have saved that the node had a longer log than the copy, or a data directory with another id.
    */
   #isRemembered(node: ClusterNode, { incarnation, lastIndex }: DirectoryCopy): boolean {
     const voters = this.#world.voters();
@@ -272,8 +272,8 @@ export class ClusterFaults {
   }
 
   /**
-   * Damages one synced sector of a file that the node needs. Damages only sectors that a later sector proves to be
-   * durable: if the last write and its frame share a sector, the node cannot distinguish damage from a torn write.
+   * Corrupts one synced sector of a file that the node needs, but only if a later sector proves that it was synced. If a
+   * write and the marker that it is synced share a sector, the node cannot distinguish corruption from a torn write.
    */
   #rot(node: ClusterNode): void {
     const { replica, disk } = node;
@@ -377,7 +377,7 @@ function unlist(files: Files, name: string): void {
   replaceFile(files, MANIFEST_FILE, encodeChecked({ ...manifest, open }));
 }
 
-/** End of the part of a segment that later sectors prove to be durable. */
+/** End of the part of a log segment in which damage cannot pass for a torn write, because later sectors record that it was synced. */
 function coveredEnd({ replica, disk }: ClusterNode, name: string): number | undefined {
   if (replica === undefined) return undefined;
   const { log, raft } = replica;

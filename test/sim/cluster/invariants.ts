@@ -221,7 +221,7 @@ export class Invariants {
     );
   }
 
-  /** Checks that a node that lost data has been re-synced and has a new incarnation id. */
+  /** Stops counting a node as having lost data once it has caught up and the membership lists the id of its current data directory. */
   #isWhole(node: ClusterNode): void {
     const { ledger } = this.#world;
     const { replica } = node;

@@ -54,7 +54,7 @@ export function checkNode(world: ClusterWorld, node: ClusterNode): boolean {
   if (broker === undefined || !world.members.has(node)) return true;
   if (found?.appliedIndex !== ledger.lastIndex) return false;
   claim(found.hash === ledger.hash(), `${node.id} has another state than the log makes`);
-  // Every node, also a follower, must keep exactly one deadline in memory for each key that has one.
+  // Every node, also a follower, must keep exactly one expiry time in memory for each key that has a TTL.
   const { deadlineCount } = node.replica?.kv ?? ledger;
   claim(
     deadlineCount === ledger.deadlineCount,

@@ -336,7 +336,7 @@ export class KeyCalls {
   }
 
   #changed(change: Change, cas: number, { synced }: Produced): void {
-    // A deletion that finds no value for its key counts as a read. If the reply came before the commit, that read may be stale.
+    // Deleting a key that has no value counts as a read of that key. The read may be stale if the reply came before the commit.
     if (cas === 0) {
       const { calledAt } = change;
       const key = nameOf(change.namespace, change.key);

@@ -1,6 +1,6 @@
-// The ledger holds the committed log entries of a simulated cluster: every entry that any node has applied, in order. If two nodes apply different
-// entries at the same index, consensus is broken. From the entries, the ledger builds a simple model in maps and arrays,
-// and a state with the production code, which every node must equal.
+// A model of a simulated cluster's committed log: every entry that any node has applied, in order. If two nodes apply
+// different entries at the same index, consensus is broken. The entries are applied both to plain maps and arrays, and to
+// a state built with the production code. Every node's state must equal the latter.
 
 import { hashState } from "../../../src/broker/mod.ts";
 import { KvState } from "../../../src/kv/mod.ts";

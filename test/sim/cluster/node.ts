@@ -32,7 +32,7 @@ const WORDS = ["debug", "info", "warn", "error"] as const;
 /** A copy of a simulated node's data directory, on which the node can later be restarted as a fault. */
 export interface DirectoryCopy {
   readonly files: SimDirectory;
-  /** The node's incarnation id when its data directory was copied. */
+  /** The unique id of the node's data directory at the time of the copy. */
   readonly incarnation: string;
   /** The node's last log index when its data directory was copied. */
   readonly lastIndex: number;

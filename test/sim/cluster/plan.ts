@@ -105,8 +105,8 @@ const KEYS_MAX_HUGE = 1_000_000;
 const KIB = 1024;
 
 /**
- * Creates the plan of a simulation. Clients use work queues in every simulation, unless `hasQueues` is false: seeds that
- * were recorded before there were queues repeat their faults only without them.
+ * Draws the random parameters of a cluster simulation. Clients use work queues unless `hasQueues` is false. Seeds that
+ * were recorded before work queues existed reproduce their failures only without queues.
  */
 export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
   const reclaim = prng.fork("reclaim");
@@ -115,7 +115,7 @@ export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
   const losses = prng.fork("losses");
   const hasCopies = prng.fork("copies").chance(0.25);
   const { tuning: drawn, log } = drawTuning(prng.fork("tuning"));
-  // The cluster can detect a stale copy of a data directory only by the log positions that other nodes have saved.
+  // Nodes detect that a peer runs on a stale copy of its data only from the peer's log position that they saved, so save it often.
   const tuning = hasCopies
     ? { ...drawn, replica: { ...drawn.replica, positionSaveMs: 100, positionTellMs: 50 } }
     : drawn;

@@ -51,7 +51,7 @@ export const CLUSTER_BUGS = [
 
 export type ClusterBug = (typeof CLUSTER_BUGS)[number];
 
-/** Whether a simulation with this plan's faults and requests can reveal a planted bug. */
+/** Whether the faults and requests chosen for a simulation can reveal a planted bug. */
 export function canShow(bug: ClusterBug, { faults, keyShare, queueShare }: ClusterPlan): boolean {
   const ends = faults.power || faults.kill || faults.primitive;
   switch (bug) {
@@ -164,7 +164,7 @@ export function plantClusterBug(
     case "lease_not_logged":
     case "late_worker_counts":
     case "dead_letter_copied_again":
-      // Nothing to plant in the replica for these bugs: `plantEverywhere`, or the fault that deletes a file, plants them.
+      // These bugs need no change to the replica: `plantEverywhere` plants them, or the injected fault that deletes a file does.
       return;
     case "two_writes_in_flight":
       writeTwo(node, replica);
@@ -304,7 +304,7 @@ function saveNoMembership({ log, membership, raft }: Replica): void {
 }
 
 /**
- * Planted bug: the node starts a log write while the previous write is in progress, and the new write's frame claims that the
+ * Planted bug: the node starts a log write while the previous write is in progress, and the new write's header claims that the
  * previous write is durable.
  */
 function writeTwo(node: ClusterNode, replica: Replica): void {
@@ -383,7 +383,7 @@ function cutInPlace({ disk }: ClusterNode, { log }: Replica): void {
   };
 }
 
-/** Planted bug: a node that lost its disk is accepted as its old incarnation, which the membership still lists. */
+/** Planted bug: a node that lost its disk is accepted as if it still had the data directory that the membership lists. */
 function forgiveWiped(replica: Replica): void {
   const forgiven = (hello: PeerHello): PeerHello => {
     const known = replica.membership.members.find(({ nodeId }) => nodeId === hello.nodeId);

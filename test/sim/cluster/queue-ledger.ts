@@ -28,7 +28,7 @@ export interface LedgerQueue {
   readonly id: number;
   readonly topic: LedgerTopic;
   readonly group: string;
-  /** All settings that the queue ever had: the leader may have used applied settings while newer ones were in flight. */
+  /** All settings that the work queue ever had: the leader may still have used older settings while newer ones were not applied yet. */
   readonly settings: QueueSet["settings"][];
   /** By partition: the first offset that the work queue has not seen yet. */
   readonly next: number[];

@@ -144,7 +144,7 @@ export function sqlTests(client: () => ContractClient): void {
 
       const { json } = await sql({ sql: select, records_max: 4 });
 
-      // Three of the four newest records are in the first partition.
+      // The query reads only the topic's four newest records. Three of them are in the first partition.
       expect(json.rows).toEqual([[2], [3], [4], [5]]);
       expect(json.stats).toMatchObject({ records: 4, covers: "page" });
       expect(json.stats.tables[topic]).toEqual({

@@ -19,7 +19,7 @@ const GET = "GET ECHO HTTP/1.1\r\nHost: node\r\n";
 const CHUNKED = "Transfer-Encoding: chunked\r\n";
 const UPGRADE = `${GET}Connection: Upgrade`;
 
-/** Chunked HTTP bodies that try to smuggle a second request, which follows each. They are sent after the request line and `CHUNKED`. */
+/** Chunked HTTP bodies for request smuggling. Each is sent after the request line and `CHUNKED`, and is followed by a hidden second request. */
 const CHUNKS = {
   "chunks and a length": "Content-Length: 5\r\n\r\n0\r\n\r\n",
   "a chunk size of letters": "\r\nzz\r\n",

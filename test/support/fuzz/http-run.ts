@@ -205,8 +205,8 @@ class Run {
       shape.name,
       `${statuses} ${wire.isClosed ? "closed" : isSettled ? "open" : "waits"}`.trim(),
     );
-    // The server may refuse a request before its body arrives, and refuse the body again as an invalid request. Then the server
-    // must not read any further.
+    // One request may get two replies: the server refuses it before its body arrives, and then refuses the body as an
+    // invalid request. After that, the server must not read any further.
     const last = wire.replies.at(-1);
     if (wire.replies.length > 1 && (last?.body !== "" || !(await wire.settled(3, ANSWER_MS_MAX))))
       this.#oracle.fault(`${shape.name}: two answers, ${statuses}`);

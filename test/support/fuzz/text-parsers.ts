@@ -76,7 +76,7 @@ function schemas(name: string, type: "avro" | "proto", texts: readonly string[])
       };
       const decoder = new Decoders(inflate).get(spec, "decode");
       if (!decoder.ok) {
-        // A decoder may refuse a fuzzed schema with these errors: a request has to name the message type and provide imported files.
+        // These errors are expected for a fuzzed schema: it may be invalid, need a message type name, or import files that are not provided.
         if (!["invalid_schema", "invalid_parameter", "missing_fields"].includes(decoder.error.code))
           throw new Error(`Refused with ${decoder.error.code}`);
         return texts.includes(textOf(bytes));

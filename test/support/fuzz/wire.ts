@@ -217,7 +217,7 @@ function bodyOf(
     const lineEnd = bytes.indexOf("\r\n", next);
     if (lineEnd < 0) break;
     const size = Number.parseInt(bytes.toString("latin1", next, lineEnd), 16);
-    // No chunk size follows. A reply to damaged bytes has an unknown request method, so it may have no body and precede another reply.
+    // No chunk size follows the headers. A fuzzed request may have been parsed as HEAD, whose reply has no body; the next reply then follows.
     if (!(size >= 0)) return { body, end: bytes.length, isOpen: false };
     const end = lineEnd + 2 + size + 2;
     if (bytes.length < end) break;

@@ -274,7 +274,7 @@ function checkAppend(
       );
   }
   if (first === undefined) return;
-  // One record that a read returned determines the offsets of its append's other records. A read may end between them.
+  // An append's records are adjacent, so the offset of one gives the offsets of the others, even if no read has returned them.
   for (let place = 0; place < count; place++)
     if (contents.offsetOf(`${id}/${place}`) === undefined)
       contents.put(first + place, `${id}/${place}`, "An append");

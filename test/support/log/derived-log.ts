@@ -11,10 +11,10 @@ import { TopicsState } from "../../../src/topics/mod.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, SegmentBuilder } from "./segment-builder.ts";
 
-/** Writes segments, saves the state changes of each as a delta file, and merges deltas into snapshots (bases). */
+/** Writes log segments, saves the state changes of each as an incremental snapshot, and merges those into full snapshots. */
 export class DerivedLog {
   readonly files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
-  /** Names of the current state files (the snapshot and its deltas), oldest first. */
+  /** Names of the current state files, oldest first: the full snapshot and the incremental snapshots after it. */
   names: readonly string[] = [];
   /** The log segment to which new entries are appended. */
   segment: SegmentBuilder;
@@ -26,7 +26,7 @@ export class DerivedLog {
     this.segment = new SegmentBuilder(1, { fileBytes });
   }
 
-  /** Ends the current segment unless it is empty: applies its entries and saves its state changes as a delta file. */
+  /** Ends the current log segment unless it is empty: applies its entries and saves their state changes in a file. */
   endSegment(applier?: Applier): void {
     const { files, segment } = this;
     const { sequence, salt, position, previous, chain } = segment;
@@ -49,7 +49,7 @@ export class DerivedLog {
     this.segment = new SegmentBuilder(sequence + 1, { chain, fileBytes: this.#fileBytes });
   }
 
-  /** Merges the oldest `count` delta files into a new state snapshot (base). Returns false if there are no deltas. */
+  /** Merges the oldest `count` incremental snapshots into a new full snapshot of the state. Returns false if there are none. */
   merge(count: number): boolean {
     const deltas = this.names.filter((name) => name.endsWith("delta"));
     if (deltas.length === 0) return false;
@@ -66,7 +66,7 @@ export class DerivedLog {
     return true;
   }
 
-  /** Loads the state of all topics from the state files (snapshot and deltas), as after a restart. */
+  /** Loads the state of all topics from the full and incremental snapshots, as after a restart. */
   loadTopics(): { readonly state: TopicsState; readonly topicIdMax: number } {
     const state = new TopicsState();
     let topicIdMax = 0;

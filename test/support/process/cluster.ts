@@ -200,7 +200,7 @@ export class ClusterNode {
     return reply?.status === 200;
   }
 
-  /** Whether the node accepts writes now. Stores nothing: only the leader answers that a topic does not exist. */
+  /** Whether the node accepts writes now. Probes by deleting a missing topic, which stores nothing: only the leader answers with 404. */
   async takesWrites(): Promise<boolean> {
     const reply = await this.ask("/broker/topics/of.nobody", { method: "DELETE" }).catch(
       () => undefined,

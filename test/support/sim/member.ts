@@ -270,7 +270,7 @@ export class SimMember {
       this.#isTurnWanted = false;
       this.#node?.turn();
     } else if (!this.isDiskHeld && this.disk.step()) {
-      // `step` has completed a disk operation, which is this call's one event.
+      // The simulated disk has just completed an operation. Each call runs only one event, so nothing is left to do.
     } else if (this.#tickMs <= nowMs) {
       this.#tickMs = nowMs + TICK_MS;
       this.#node?.tick();

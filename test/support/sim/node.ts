@@ -159,7 +159,7 @@ export class SimNode {
     throw new Error("The node does not get there");
   }
 
-  /** Runs the node until it is idle: background work is done, and an empty frame marks the last write as synced. */
+  /** Runs the node until it is idle: background work is done, and the log has a marker that its last write is synced. */
   rest(): void {
     for (let i = 0; i < 5; i++) {
       this.until(() => this.replica.isIdle && this.disk.pending === 0 && !this.isTurnRequested);

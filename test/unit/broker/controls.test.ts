@@ -7,7 +7,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };
 
-/** Writes until the node has saved its state as a snapshot (base file), then crashes and restarts the node. */
+/** Writes until the node has saved a full snapshot of its state, then crashes and restarts the node. */
 function viaBase(node: SimNode, topic: number): SimNode {
   for (let i = 0; i < 30; i++) node.produce(topic, new Uint8Array(8000));
   node.rest();

@@ -1,13 +1,12 @@
-// Tests the floor of a key-value namespace: a minimum version (`cas`) that stands for the tombstones of all keys that were
-// deleted long ago. Keys that
-// are written again get a higher `cas`. Logs in which an older leader did not follow this rule must still be
-// readable.
+// Tests the minimum version (`cas`) of a key-value namespace, which replaces the tombstones of keys deleted long ago. A
+// key that is written again must get a higher version. Logs in which an older leader did not follow this rule must still
+// be readable.
 
 import { expect, test } from "bun:test";
 import { KeyValues } from "../../../src/broker/key-values.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
-/** With these settings, every deletion of a key raises its namespace's floor: the version (`cas`) above which new keys start. */
+/** With these settings, every deletion of a key raises the version (`cas`) above which new keys of its namespace start. */
 const OPTIONS: SimNodeOptions = { tuning: { broker: { tombstonesMin: 0, tombstonesShare: 1e9 } } };
 
 const put = (key: string, ttlMs = 0) => ({ namespace: "n", key, value: "v", ttlMs });

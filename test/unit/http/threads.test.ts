@@ -115,7 +115,7 @@ test("metrics contain the requests of all threads", async () => {
 test("keys that HTTP threads write keep their values, and count by method and for no topic", async () => {
   await using node = await startHttpNode({ RF_HTTP_THREADS: "1" });
   for (let i = 0; i < 3; i++) await post(`${node.url}/broker/topics/t/produce`, "x");
-  // Together the values exceed the memory shared between threads, so it is overwritten while the puts are still pending.
+  // Together the values exceed the buffer shared between threads, so the buffer is overwritten while the puts are still pending.
   const values = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(60_000, `${i}`));
   const urlOf = (i: number): string => `${node.url}/kv/n/k${i}`;
 
@@ -187,7 +187,7 @@ test("requests of clients that leave while the log's thread is busy do not pile 
   expect(Bun.spawnSync(clients).exitCode).toBe(0);
 
   expect((await post(`${node.url}/kv/%6E/last`, "x")).status).toBe(200);
-  // These reads also exceed the limit for requests in flight between threads. Their clients wait, so all are answered.
+  // These reads exceed the limit for requests in flight between threads. Their clients stay connected, so all must be answered.
   const reads = Array.from({ length: 300 }, (_, i) => call(`${node.url}/kv/n/k${i}`));
   const stored = (await Promise.all(reads)).filter(({ ok }) => ok).length;
   expect(stored).toBeLessThanOrEqual(64);

@@ -150,7 +150,7 @@ test("requests that the broker never answered do not block new ones, and late re
   desk.waiters.endAll();
 
   const later = Array.from({ length: 3 }, () => desk.take());
-  // The broker still reports results for the ended requests. These results must not reach the new requests.
+  // The broker still reports results for requests that were already ended. Newer requests must not receive these results.
   for (const [offset, waiter] of gone.entries()) desk.say(waiter, offset, 1);
   for (const [i, { waiter }] of later.entries()) desk.say(waiter, 1_000_000 + i, 1);
 

@@ -16,7 +16,7 @@ test("RatePacer measures latency from the scheduled time of a request, not from 
 
   pacer.idle(lane, 0);
   pacer.start(0, 100);
-  pacer.idle(lane, 3.5); // The reply took 3.5 ms: requests 1 to 3 were due meanwhile.
+  pacer.idle(lane, 3.5); // The reply took 3.5 ms, and one request is due per ms: requests 1 to 3 are late.
   pacer.idle(lane, 4);
 
   expect(lane.sent).toEqual([

@@ -142,8 +142,8 @@ for (const protocol of ["http1", "http2"] as const) {
 
     expect(result.unanswered).toBe(0);
     expect(result.latency.count).toBeGreaterThanOrEqual(99);
-    // A stall of 50 ms at 500 requests/s delays about 25 of 100 requests. Without the schedule, it would delay one
-    // request per connection.
+    // At a fixed rate of 500 requests/s, a stall of 50 ms delays about 25 of 100 requests. A load generator that waited
+    // for each reply would show only one delayed request per connection.
     expect(result.latency.p90).toBeGreaterThan(5);
     expect(requests).toBeLessThanOrEqual(101);
   });

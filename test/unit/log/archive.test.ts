@@ -1,5 +1,5 @@
-// Archives, which keep the remaining records of old segments. Moved records are unchanged, and all damage is
-// detected.
+// Tests archive files, into which compaction moves the surviving records of old log segments. Moved records are unchanged,
+// and all damage is detected.
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { FileError } from "../../../src/log/disk.ts";

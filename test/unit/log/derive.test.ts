@@ -59,7 +59,7 @@ const remembered = (key: string, firstOffset: number, timestampMs: number): Entr
     ),
 });
 
-/** Writes one segment for each list of entries, and saves its state changes as a delta file. */
+/** Writes one log segment for each list of entries, and saves each segment's state changes in a file. */
 function derived(...segments: readonly (readonly EntryParts[])[]): DerivedLog {
   const log = new DerivedLog();
   for (const entries of segments) {
@@ -69,7 +69,7 @@ function derived(...segments: readonly (readonly EntryParts[])[]): DerivedLog {
   return log;
 }
 
-/** The state after these entries, loaded once from per-segment delta files and twice from merged snapshots (bases). */
+/** Loads the state after these log entries three times: once from incremental snapshots only, and twice after merging them into a full one. */
 function both(...segments: readonly (readonly EntryParts[])[]): readonly TopicsState[] {
   const log = derived(...segments);
   return [0, segments.length - 1, 1].map((count, i) => {

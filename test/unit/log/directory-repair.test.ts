@@ -163,7 +163,7 @@ test("after a repair, the node serves every valid record, refuses the damaged on
     try {
       const whole = wholeIn(files);
       const { problems } = plan(node);
-      // A repair finds problems exactly if the node cannot start.
+      // The repair of a data directory must find problems if and only if the node cannot start on that directory.
       expect(problems.length > 0).toBe(refusalOf(node) !== undefined);
       if (problems.length === 0) continue;
       repairs += 1;

@@ -1,4 +1,4 @@
-// The pool of read buffers: when a buffer may be used again, and when its owner is asked to recycle.
+// Tests the pool of read buffers: a used buffer is reused only after `recycle`, and the pool's owner is told when to call that.
 
 import { expect, test } from "bun:test";
 import { ReadBuffers } from "../../../src/log/read/read-buffers.ts";

@@ -43,7 +43,7 @@ describe("the base", () => {
   test("is not merged if this frees less than the size of the base", () => {
     const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, mergeBytesMin: 1 << 30 } });
     const flow = node.topic("flow");
-    // About 600 KiB of idempotency keys, which is as much as ten segments.
+    // Store about 600 KiB of idempotency keys, so that the node's state snapshot is as large as ten log segments.
     const idempotencyKey = (i: number): string => `${i}`.padStart(200, "k");
     for (let i = 0; i < 2500; i += 1) node.send(flow, "x", { idempotencyKey: idempotencyKey(i) });
     node.rest();

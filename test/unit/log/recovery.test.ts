@@ -36,7 +36,7 @@ const record = (bytes: number, baseOffset = 0): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(7)] }],
 });
 
-/** Builds a segment of `writes` writes with one log entry each. An empty frame at its end marks the writes as synced. */
+/** Builds a log segment of `writes` writes with one entry each. A final write header without entries marks them as synced. */
 function segmentOf(sequence: number, writes: number, options = {}): SegmentBuilder {
   const built = new SegmentBuilder(sequence, options);
   for (let i = 0; i < writes; i++) built.write([EMPTY]);
@@ -256,7 +256,7 @@ describe("the open log", () => {
 });
 
 describe("the sealed log", () => {
-  /** Builds a log of two sealed segments, of which only the first has its index and state delta file, and an open segment. */
+  /** Builds a log of two sealed segments and an open one. Only the first has its index and its file of state changes. */
   function sealedLog(): { files: SimDirectory; first: SegmentBuilder; second: SegmentBuilder } {
     const first = segmentOf(1, 2);
     const second = segmentOf(2, 2, { chain: first.chain });

@@ -6,7 +6,7 @@ import { reserveFor } from "../../../src/log/mod.ts";
 const MIB = 1 << 20;
 
 test.each([
-  // Segment size, volume size and expected reserve in MiB. First: 64 MiB segments on volumes of 500 MiB, 1 GiB and 100 GiB.
+  // Segment size, volume size and the free space that the node must reserve, in MiB. First: volumes of 500 MiB, 1 GiB and 100 GiB.
   [64, 500, 72],
   [64, 1024, 128],
   [64, 102_400, 192],

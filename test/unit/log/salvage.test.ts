@@ -9,7 +9,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };
 
-/** All records that salvage finds in a node's data directory, as `topic/partition/offset value`. */
+/** All records that can be salvaged from a node's data directory, as `topic/partition/offset value`. */
 function found(node: SimNode): { readonly records: readonly string[]; readonly damaged: number } {
   const salvage = new Salvage(node.disk.files);
   const records: string[] = [];

@@ -18,7 +18,7 @@ const record = (bytes: number, baseOffset: number): EntryParts => ({
   chunks: [{ topicId: 1, partition: 0, baseOffset, values: [new Uint8Array(bytes).fill(9)] }],
 });
 
-/** Builds a segment with three writes of 1, 2 and 1 log entries, and an empty frame that marks them as synced. */
+/** Builds a segment with three writes of 1, 2 and 1 log entries. A final write header without entries marks them as synced. */
 const built = (): SegmentBuilder =>
   new SegmentBuilder(1)
     .write([record(100, 0)])

@@ -81,7 +81,7 @@ test("a log that grows during a renewal is not mistaken for an old copy, but a r
   await using one = node("one");
   await using other = node("other");
   await introducePair(one, other);
-  /** For each connection that `other` has seen: whether its peer seems to run on an old copy of its data. Messages are log indexes. */
+  /** For each connection to `other`: whether the peer seems to run on an old copy of its data. Each test message holds the peer's log index. */
   const verdicts = (): boolean[] => {
     const positions = new PeerPositions({ members: [] }, []);
     return other.listener.deliveries.flatMap((delivery) => {
@@ -89,7 +89,7 @@ test("a log that grows during a renewal is not mistaken for an old copy, but a r
       return delivery.kind === "connected" ? [positions.met(delivery.from) !== undefined] : [];
     });
   };
-  // The new connection's handshake states log index 5. Before it is complete, the old connection reports index 6.
+  // The new connection's handshake states log index 5. Before the handshake completes, the old connection reports index 6.
   one.transport.introduce(helloOf("one"), () => {
     one.transport.send("other", "urgent", [Uint8Array.of(6)]);
     return 5;

@@ -1,5 +1,5 @@
-// The ledger of `ayder prove`, which compares acknowledged writes with the stored records. It reports each kind of
-// error by its name, and nothing for a correct log.
+// Tests how `ayder prove` compares acknowledged writes with the stored records. It reports each kind of error by its name,
+// and nothing for a correct log.
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -29,8 +29,8 @@ const record = (offset: number, id: string, place = 0, count = 1): ReadRecord =>
 });
 
 /**
- * Creates the crash test's ledger with the acknowledged record `a` at offset 0, the acknowledged batch `b` at offsets 1 and 2,
- * and the unanswered write `c`.
+ * Creates the write history that `ayder prove` checks: the acknowledged record `a` at offset 0, the acknowledged batch `b`
+ * at offsets 1 and 2, and the unanswered write `c`.
  */
 function known(): Ledger {
   const ledger = new Ledger(1);

@@ -5,7 +5,7 @@ import { MemoryRelease } from "../../../src/queries/memory-release.ts";
 
 const DELAY_MS = 20;
 
-/** Ends two queries, runs `meanwhile`, and returns the calls to the runtime that the delayed release of memory has made. */
+/** Ends two queries and runs `meanwhile`. Returns the calls that were made to the JavaScript runtime to release the queries' memory. */
 async function callsAfter(
   load: { readonly busyMs: number; readonly heapBytes: number },
   meanwhile?: (release: MemoryRelease) => void,

@@ -189,8 +189,7 @@ describe("candidates", () => {
   });
 
   test("a refused candidate learns the commit index, and applies a newer configuration", () => {
-    // Node a does not know yet that it is the only voter. Node b, which refuses the vote, knows this and is no longer
-    // a voter.
+    // Candidate a does not know yet that it is the only voter left. Node b refuses the vote, and already knows that it is no longer a voter.
     const configuration = membersAre(["a", "b"]);
     const state = nodeOf({ configuration });
     step(state, { kind: "campaign" });

@@ -241,7 +241,7 @@ test("the leader sends a piece that its full send queue refused as soon as the q
   late.start();
   cluster.until(() => late.hasSaid("receiving_files"));
 
-  // The re-sync must finish in under two seconds, after which the receiver would request a lost file chunk again.
+  // The re-sync must finish in under two seconds. After that time, the receiver's retry would hide a lost file chunk.
   cluster.until(() => late.hasSaid("files_installed"), 1900);
 
   expect(refused).toBeGreaterThan(9);

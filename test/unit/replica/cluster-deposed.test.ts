@@ -157,7 +157,7 @@ test("a retry with an idempotency key is stored exactly once if the first write 
 
 test("a deposed leader forgets the idempotency keys of unfinished writes, and can lead again without them", () => {
   const { cluster, topic, old } = cutOff();
-  // Make the old leader's uncommitted log so long that the cluster's log is still shorter when that node leads again.
+  // Give the old leader many uncommitted entries: when it leads again, the log must still end before the index of its lost write.
   for (let i = 0; i < 10; i += 1) {
     old.send(topic, `lost ${i}`);
     cluster.pass(5);

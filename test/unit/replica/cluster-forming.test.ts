@@ -5,7 +5,7 @@ import { META_FILE } from "../../../src/log/format/metadata.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 
-/** Enough file operations to cover how a node joins a cluster, and part of its subsequent start. */
+/** Number of file operations that covers a node's joining of a cluster and part of its subsequent start. */
 const JOIN_PRIMITIVES = 24;
 
 /** The cluster ids in the metadata of the nodes; empty for a node that belongs to no cluster. */

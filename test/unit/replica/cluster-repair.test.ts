@@ -107,7 +107,7 @@ test("damage in a segment without entries does not delay other repairs", () => {
   node.start();
   cluster.until(() => node.hasSaid("files_installed"));
   cluster.until(() => node.hasReplica);
-  // While the node is cut off and idle, it appends an empty frame to its log. The next entries then do not fit into the segment.
+  // While cut off and idle, the node appends a write header without entries to its tiny segment. The next entries then do not fit there.
   cluster.isolate(node);
   cluster.pass(300);
   const { active } = node.replica.log.segments;

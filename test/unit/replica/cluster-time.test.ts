@@ -54,7 +54,7 @@ test.each([YEAR_MS, -YEAR_MS])(
     handTo(cluster, wrong);
     writeFor(cluster, topic, 2000);
 
-    // The leader corrects the log's clock by at most a tenth of the elapsed time.
+    // The leader moves the timestamps of log entries toward its own wall clock by at most a tenth of the elapsed time.
     expect(Math.abs(aheadMs(cluster, wrong))).toBeLessThan(600);
     expect(isAscending(timesOf(wrong))).toBe(true);
 

@@ -1,4 +1,4 @@
-// Tests the replica of one node: one disk write at a time, an empty frame that marks the last write as synced, background work
+// Tests the replica of one node: one disk write at a time, a log marker that the last write is synced, background work
 // that finishes, and a stop after disk errors.
 
 import { expect, test } from "bun:test";

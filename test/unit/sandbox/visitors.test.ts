@@ -11,7 +11,7 @@ import {
 } from "../../../src/sandbox/bounds.ts";
 import { Visitors } from "../../../src/sandbox/visitors.ts";
 
-/** A stub instead of a real node, because only the limits for visitors are tested. */
+/** A stub instead of a real node, because only the public sandbox's limits for visitors are tested. */
 const NODE = { program: ["/bin/true"], env: {} };
 
 test("a rate limit allows a burst, and recovers with time up to the size of the burst", () => {

@@ -224,7 +224,7 @@ test("replace_file leaves the old or the new content after a power failure at an
     }
   }
 
-  // The rename is the fifth file operation. After a crash before it, the file must have its old content.
+  // Replacing a file atomically renames it in the fifth file operation. After an earlier crash, the file must have its old content.
   expectSeen(seen, ["1:1", "2:1", "3:1", "4:1", "5:1", "5:2", "6:1", "6:2"]);
 });
 

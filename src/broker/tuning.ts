@@ -32,14 +32,14 @@ export interface BrokerTuning {
   /** How many key checks one rewrite of an idempotency key to the log counts as, in the work limit per timer tick. At least 1. */
   readonly looksPerRenewal: number;
 
-  // -- thresholds of the scan of consumer groups
+  // -- thresholds of the periodic scan that deletes idle consumer groups and picks the busiest groups for metrics
   /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
   readonly groupsPerLookMax: number;
   /** Number of consumer groups that get their own metrics, counted per partition. The groups with the most commits are chosen. */
   readonly busiestGroupsMax: number;
 
-  // -- thresholds of retention passes
+  // -- thresholds of the periodic pass that deletes records by age and size (retention)
   /** Milliseconds between the starts of two retention passes. */
   readonly retentionPassMs: number;
   /** Maximum number of partitions that one step of a retention pass checks, and of log bytes that the step reads. */

@@ -183,7 +183,7 @@ function madeUp(random: Parameters<ParserTarget["run"]>[1]): Uint8Array {
   try {
     parts = partsOf(spoiled);
   } catch {
-    // The damaged backup header has no valid list of parts, so the backup gets no data after the header.
+    // The fuzzer has damaged the list of files in this backup's header, so it generates the backup without file contents.
   }
   for (const [i, { bytes }] of parts.slice(0, 4).entries()) {
     const size = Number.isSafeInteger(bytes) && bytes > 0 ? Math.min(bytes, 65_536) : 1;

@@ -40,3 +40,16 @@ test("after a power cut, each sector has its flushed content or a later one", ()
     ),
   );
 });
+
+test("a power cut keeps or loses both sectors of the ext4 superblock together", () => {
+  const seen = new Set<number>();
+  for (let seed = 0; seed < 50; seed++) {
+    const disk = new VolatileDisk(4096);
+    disk.write(1024, new Uint8Array(1024).fill(1));
+
+    disk.cut("some sectors", new Prng(seed));
+
+    seen.add(disk.read(1024, 1024).reduce((sum, byte) => sum + byte));
+  }
+  expect(seen).toEqual(new Set([0, 1024]));
+});

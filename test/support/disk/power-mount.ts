@@ -91,7 +91,8 @@ export async function powerMount(mebibytes: number): Promise<PowerMount> {
   };
   let ended: Promise<Losses> | undefined;
   const remove = async (): Promise<Losses> => {
-    await unmount(path);
+    // After a failed remount there is nothing to unmount, and a second error would hide the first.
+    if (run("findmnt", "--mountpoint", path) === undefined) await unmount(path);
     await unmount(below);
     await server.exited;
     clean();

@@ -5,6 +5,8 @@ import type { Prng } from "../../../src/lib/prng.ts";
 
 /** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;
+/** Position of the second sector of the ext4 superblock. ext4 refuses to mount a torn superblock, so the disk never tears it. */
+const SUPERBLOCK_HALF_AT = 1536;
 
 /** Which unflushed writes survive a power cut. */
 export const CUTS = ["nothing", "some sectors", "a torn beginning", "everything"] as const;
@@ -56,10 +58,13 @@ export class VolatileDisk {
     const cached = this.#cached;
     this.#cached = [];
     const whole = kind === "a torn beginning" ? random.below(cached.length + 1) : 0;
+    let isKept = false;
     for (const [i, { position, bytes }] of cached.entries())
       for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
         const sector = bytes.subarray(at, at + SECTOR_BYTES);
-        if (this.#isKept(kind, i - whole, random)) this.#medium.set(sector, position + at);
+        if (at === 0 || position + at !== SUPERBLOCK_HALF_AT)
+          isKept = this.#isKept(kind, i - whole, random);
+        if (isKept) this.#medium.set(sector, position + at);
         else this.lost.bytes += sector.length;
       }
     this.lost.writes += cached.length;

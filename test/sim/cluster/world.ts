@@ -389,12 +389,8 @@ export class ClusterWorld {
     );
     this.clients.isClosing = true;
     this.#until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
-    // The time limit restarts with each settled message: with the smallest thresholds, a work queue settles less than one per second.
-    const { queues } = this.ledger;
-    for (let left = queues.unsettled(); left > 0; left = queues.unsettled()) {
-      const isFurther = (): boolean => this.clients.queues.isDrained() || queues.unsettled() < left;
-      this.#until(isFurther, SETTLE_MS_MAX, "A work queue keeps a message back");
-    }
+    const isDrained = (): boolean => this.clients.queues.isDrained();
+    this.#until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
   }
 
   /** Runs the simulation until all cluster members have applied all log entries. */

@@ -161,7 +161,7 @@ export class Ring {
   /** Releases the io_uring instance. No operation may be in flight. */
   close(): void {
     if (!this.#isOpen) return;
-    // Closing the io_uring unmaps its queues. Mark it as closed first, so that `next` does not read the completion queue.
+    // Closing the io_uring unmaps its queues. Set the closed flag first, so that polling for completions never reads unmapped memory.
     this.#isOpen = false;
     this.#library.io_uring_queue_exit(this.#pointer);
   }

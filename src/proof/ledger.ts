@@ -20,7 +20,7 @@ export interface Placement {
   readonly isDuplicate: boolean;
 }
 
-/** One record as a consumer of the crash test received it. */
+/** A record that one of the crash test's consumers has read from a node. */
 export interface ReadRecord {
   readonly offset: number;
   readonly value: string;

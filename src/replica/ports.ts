@@ -84,7 +84,7 @@ export interface Transport {
   setPeers(peers: readonly PeerAddress[]): void;
   link(nodeId: string): PeerLink;
   /**
-   * Sends a peer one message, given in parts that are concatenated. `urgent` messages overtake `bulk` ones between frames.
+   * Sends one message to a peer: the concatenation of `parts`. An `urgent` message can overtake a `bulk` message that is partly sent.
    * Returns false if the message was not accepted, because there is no connection or too much is unsent (1 MiB and one
    * message of `bulk`; 1 MiB of `urgent`). The caller may change the parts as soon as this returns.
    */

@@ -68,9 +68,9 @@ export class HandOut {
   }
 
   /**
-   * Leases up to `limit` work queue messages in the log entry being built. In the result, `isChanged` means that the queue
-   * has changed, even if nothing was leased. `reading` is set when records must be read from the disk, and resolves when
-   * more messages may be available.
+   * Leases up to `limit` work queue messages in the log entry being built. The result's `isChanged` says whether the queue's state
+   * has changed, which can happen without a lease. If records must first be read from disk, the result has the promise
+   * `reading`, which resolves when more messages may be available.
    */
   lease(
     queue: Queue,

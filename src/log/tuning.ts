@@ -45,7 +45,7 @@ export interface LogTuning {
   /** Bytes that a read of log entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
   readonly entryPieceBytes: number;
   readonly entryPiecesKept: number;
-  /** Maximum number of cached log positions, from which reads for followers continue without a search. */
+  /** Maximum number of cached log positions, from which reads of log entries continue without a search. Each follower has one more. */
   readonly entryPlacesMax: number;
 }
 

@@ -60,7 +60,7 @@ export class Followers {
       }
       // A follower whose entries must be read from disk gets one message at a time, which limits the load on its disk and the leader's.
       const isWaitedFor = (raft.progress.get(to)?.inflightMessages ?? 0) > 0;
-      if (isWaitedFor && !log.entries.isInMemory(prevIndex + 1)) {
+      if (isWaitedFor && !log.entries.isInMemory(prevIndex + 1, to)) {
         // The follower may have missed the entries in flight. The reply to an empty AppendEntries tells whether it did.
         if (raft.progress.get(to)?.isAppendDue === true) this.#send(to, prevIndex, undefined);
         return;
@@ -69,6 +69,7 @@ export class Followers {
         prevIndex + 1,
         Math.min(lastIndex, placedIndex),
         tuning.appendBytes,
+        to,
       );
       if (span instanceof Promise) {
         this.#readingFor(to, prevIndex, raft.term, span);

@@ -58,6 +58,8 @@ export class EntryReader {
   #generation = 0;
   /** Cached file positions by log index: where earlier reads ended, so that the next read needs no search. */
   readonly #places = new Map<number, Place>();
+  /** Where the last read for each follower ended. Kept apart from `#places`, so that other readers cannot evict it. */
+  readonly #followerPlaces = new Map<string, { readonly index: number; readonly place: Place }>();
   /** Called when a read of log entries finds a damaged segment, before the read's promise is rejected. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
 
@@ -80,8 +82,15 @@ export class EntryReader {
    * entry. Entries from the in-memory tail of the log are valid until the current turn of the event loop ends, others
    * until `release`. The result is empty if the log was truncated during the read. Rejects with `DamagedRecords` if
    * entries cannot be read or are damaged.
+   *
+   * @param follower The node that the entries are for. Its next read continues where this one ends, without a search.
    */
-  read(firstIndex: number, lastIndex: number, bytesMax: number): EntrySpan | Promise<EntrySpan> {
+  read(
+    firstIndex: number,
+    lastIndex: number,
+    bytesMax: number,
+    follower?: string,
+  ): EntrySpan | Promise<EntrySpan> {
     const span: EntrySpan = {
       firstIndex,
       lastIndex: firstIndex - 1,
@@ -89,16 +98,17 @@ export class EntryReader {
       slices: [],
       piece: undefined,
     };
-    const place = this.#placeOf(firstIndex);
+    const place = this.#placeOf(firstIndex, follower);
     this.#walkMemory(span, place, lastIndex, bytesMax);
-    if (span.lastIndex < firstIndex) return this.#readDisk(span, place, lastIndex, bytesMax);
-    this.#remember(span, place);
+    if (span.lastIndex < firstIndex)
+      return this.#readDisk(span, place, lastIndex, bytesMax, follower);
+    this.#remember(span, place, follower);
     return span;
   }
 
-  /** Whether the Raft log entry at `index` is cached in memory. The entry must exist. */
-  isInMemory(index: number): boolean {
-    const { segment, position } = this.#placeOf(index);
+  /** Whether a read of the Raft log entry at `index` for `follower` needs no disk access. The entry must exist. */
+  isInMemory(index: number, follower: string): boolean {
+    const { segment, position } = this.#placeOf(index, follower);
     return position >= segment.position || this.#tail.find(segment.sequence, position);
   }
 
@@ -116,11 +126,13 @@ export class EntryReader {
   /** Clears the cached file positions of log entries, because entries were truncated or moved. */
   forget(): void {
     this.#places.clear();
+    this.#followerPlaces.clear();
     this.#generation += 1;
   }
 
-  #placeOf(index: number): Place {
-    const known = this.#places.get(index);
+  #placeOf(index: number, follower: string | undefined): Place {
+    const own = follower === undefined ? undefined : this.#followerPlaces.get(follower);
+    const known = own?.index === index ? own.place : this.#places.get(index);
     if (known !== undefined) return { ...known };
     const segment = this.#segments.withEntry(index);
     const { entryPoints } = segment;
@@ -129,10 +141,12 @@ export class EntryReader {
     return { segment, position: entryPoints[at]?.position ?? SEGMENT_DATA_START };
   }
 
-  #remember(span: EntrySpan, place: Place): void {
+  #remember(span: EntrySpan, place: Place, follower: string | undefined): void {
+    const index = span.lastIndex + 1;
+    if (follower !== undefined) this.#followerPlaces.set(follower, { index, place });
     if (this.#places.size >= this.#tuning.entryPlacesMax)
       this.#places.delete(this.#places.keys().next().value ?? 0);
-    this.#places.set(span.lastIndex + 1, place);
+    this.#places.set(index, place);
   }
 
   /** Adds log entries from the in-memory tail of the log to the result `span`, and advances `place` past them. */
@@ -163,6 +177,7 @@ export class EntryReader {
     place: Place,
     lastIndex: number,
     bytesMax: number,
+    follower: string | undefined,
   ): Promise<EntrySpan> {
     const generation = this.#generation;
     let wanted = this.#tuning.entryPieceBytes;
@@ -197,7 +212,7 @@ export class EntryReader {
       wanted = need;
     }
     this.#verify(span, place.segment);
-    this.#remember(span, place);
+    this.#remember(span, place, follower);
     return span;
   }
 

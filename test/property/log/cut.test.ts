@@ -17,6 +17,7 @@ import {
 import { joinCluster, openIdentity } from "../../../src/log/recovery/identity.ts";
 import { recover } from "../../../src/log/recovery/recovery.ts";
 import { SegmentLog } from "../../../src/log/segment-log.ts";
+import type { LogTuning } from "../../../src/log/tuning.ts";
 import type { SealedEntry } from "../../../src/replica/apply.ts";
 import { Batcher } from "../../../src/replica/batcher.ts";
 import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
@@ -46,9 +47,13 @@ class World {
   term = 1;
   /** Size of the segment created at startup. For odd seeds, it is so small that the first write may not fit. */
   readonly #startSegmentBytes: number;
+  readonly #tuning: Partial<LogTuning>;
   #salt = 1;
+  /** Index of the log entry that `follow` reads next. */
+  #followedIndex = 1;
 
-  constructor(seed: number) {
+  constructor(seed: number, tuning: Partial<LogTuning> = {}) {
+    this.#tuning = tuning;
     this.prng = new Prng(seed);
     this.#startSegmentBytes = seed % 2 === 0 ? LIMITS.segmentBytes : 5000;
     this.disk = new SimDisk({ prng: this.prng.fork("disk"), writesOnce: true });
@@ -94,7 +99,7 @@ class World {
     const log = new SegmentLog({
       disk: this.disk,
       recovered,
-      limits: LIMITS,
+      limits: { ...LIMITS, ...this.#tuning },
       randomSalt: () => ++this.#salt,
     });
     const batcher = new Batcher({
@@ -175,7 +180,20 @@ class World {
     if (last === 0 || this.log.isCutting) return;
     const first = 1 + this.prng.below(last);
     const until = first + this.prng.below(last - first + 1);
-    const span = this.log.entries.read(first, until, 1 + this.prng.below(20_000));
+    this.#checkRead(first, until, 1 + this.prng.below(20_000));
+  }
+
+  /** Reads the next entry for a follower that goes through the log in order, and starts again at its end. */
+  follow(): void {
+    const last = this.log.placedEnd.index;
+    if (last === 0 || this.log.isCutting) return;
+    const index = this.#followedIndex > last ? 1 : this.#followedIndex;
+    this.#followedIndex = index + 1;
+    this.#checkRead(index, index, 1, "c");
+  }
+
+  #checkRead(first: number, until: number, bytesMax: number, follower?: string): void {
+    const span = this.log.entries.read(first, until, bytesMax, follower);
     const check = (found: Awaited<typeof span>): void => {
       const bytes = found.slices.map((slice) => slice.bytes.slice(slice.start, slice.end).toHex());
       const wanted = this.items.slice(first - 1, found.lastIndex).map((item) => item.bytes.toHex());
@@ -231,6 +249,14 @@ class World {
     }
   }
 
+  /** Completes all writes. */
+  settle(): void {
+    for (let i = 0; i < 200; i++) {
+      this.disk.step();
+      this.turn();
+    }
+  }
+
   fail(): void {
     this.disk.crash();
     this.disk = this.disk.reopened();
@@ -254,6 +280,7 @@ test("the log equals the expected list after any appends, truncations, reads and
           else if (draw < 98) world.consume();
           else if (draw < 99) world.disk.crashAfterPrimitives(world.prng.below(5));
           else world.fail();
+          if (step % 3 === 0) world.follow();
         } catch (error) {
           if (!(error instanceof SimCrash)) throw error;
           world.fail();
@@ -267,20 +294,32 @@ test("the log equals the expected list after any appends, truncations, reads and
   }
 });
 
+test("a follower's next entry takes one disk read, however many other reads come in between", () => {
+  const world = new World(2, { entryPieceBytes: 8192, entryPlacesMax: 2 });
+  while (world.items.length < 300) {
+    world.append();
+    world.settle();
+    // The tail buffer keeps uncommitted entries in memory.
+    world.commit();
+  }
+  const diskReads = world.items.map(() => {
+    for (let i = 0; i < 3; i++) world.read();
+    const before = world.disk.reads;
+    world.follow();
+    return world.disk.reads - before;
+  });
+
+  expect(Math.max(...diskReads)).toBe(1);
+});
+
 test("a manifest from before a truncation, which would bring the dropped entries back, is recognised", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World(seed);
-    const settle = (): void => {
-      for (let i = 0; i < 200; i++) {
-        world.disk.step();
-        world.turn();
-      }
-    };
     world.append();
-    settle();
+    world.settle();
     const before = world.disk.files.copy(1 << 30);
     while (world.before.length === 0) world.cut();
-    settle();
+    world.settle();
     expect(world.log.isCutting).toBe(false);
     world.disk.files.putBack(MANIFEST_FILE, before);
 

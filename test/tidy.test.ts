@@ -27,7 +27,6 @@ const FORMAT_LIMITS = [
   "log/backup/format.ts: END_MARK_BYTES",
   "log/backup/format.ts: HEAD_TEXT_BYTES_MAX",
   "log/format/archive.ts: SCAN_BYTES",
-  "log/format/offset-index.ts: PARTITIONS_PER_TOPIC_MAX",
   "log/format/offset-index.ts: POINT_SPACING_BYTES",
   "log/format/segment-scan.ts: PIECE_BYTES",
   "log/format/segment.ts: ENTRY_BYTES_MAX",
@@ -45,7 +44,6 @@ const FORMAT_LIMITS = [
   "replica/healing/file-transfer.ts: PIECE_BYTES",
   "replica/members.ts: MEMBERS_MAX",
   "replica/replica.ts: READS_PER_MS",
-  "topics/names.ts: PARTITIONS_MAX",
 ];
 
 const IMPORT = /\b(?:from|import)\s*\(?\s*"(\.[^"]+)"/g;

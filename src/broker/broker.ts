@@ -9,6 +9,7 @@ import { type BackupOptions, type PassedRecords, partitionKey } from "../log/mod
 import type { Refusal } from "../model/errors.ts";
 import type { KvWrite } from "../model/kv.ts";
 import type { ProduceRequest } from "../model/produce.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
 import { type Members, namespaceWaitKey, type Replica, topicRecordsKey } from "../replica/mod.ts";
 import { noSuchPartition, type Topic, type TopicRequest } from "../topics/mod.ts";
@@ -549,7 +550,7 @@ export class Broker {
       return;
     }
     this.rocket.forget(topicId);
-    for (let partition = 0; partition < 256; partition++) {
+    for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++) {
       this.replica.readers.grant(partitionKey(topicId, partition), Number.MAX_SAFE_INTEGER);
     }
     this.replica.readers.grant(topicRecordsKey(topicId), 1);

@@ -11,6 +11,7 @@ import {
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { FEATURE } from "../model/features.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
 import {
   type CreatedTopic,
@@ -19,7 +20,6 @@ import {
   modeNumber,
   noSuchPartition,
   noSuchTopic,
-  PARTITIONS_MAX,
   type Topic,
   type TopicRequest,
   topicExists,
@@ -115,8 +115,15 @@ export class Controls {
       const partitions = request.partitions ?? known?.partitions ?? defaults?.partitions ?? 0;
       if (!isName(name))
         return refused("invalid_parameter", "A topic name is 1 to 120 of A-Z a-z 0-9 . _ -");
-      if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_MAX) {
-        return refused("invalid_parameter", `partitions is an integer from 1 to ${PARTITIONS_MAX}`);
+      if (
+        !Number.isInteger(partitions) ||
+        partitions < 1 ||
+        partitions > PARTITIONS_PER_TOPIC_MAX
+      ) {
+        return refused(
+          "invalid_parameter",
+          `partitions is an integer from 1 to ${PARTITIONS_PER_TOPIC_MAX}`,
+        );
       }
       if (known !== undefined) return this.#evaluateExisting(known, request);
       if (

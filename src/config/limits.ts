@@ -6,8 +6,6 @@ import { assert } from "../lib/assert.ts";
 
 /** Maximum length of a topic or consumer group name in characters: short enough for a file name and a metric label. */
 export const NAME_CHARS_MAX = 120;
-/** Maximum number of partitions of one topic: each partition counts its own offsets, and a topic listing shows all partitions. */
-export const TOPIC_PARTITIONS_MAX = 256;
 /** Number of partitions of a topic that is created without a partition count: enough parallel consumers for one machine. */
 export const TOPIC_PARTITIONS_DEFAULT = 8;
 /** Maximum number of topics of a node: the node keeps metadata of every topic in memory. */

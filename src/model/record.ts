@@ -7,6 +7,12 @@
 
 import { sameBytes } from "../lib/bytes.ts";
 
+/**
+ * Maximum number of partitions of a topic. The limit is part of the file format: a partition's numeric key is
+ * topic id × this limit + partition number.
+ */
+export const PARTITIONS_PER_TOPIC_MAX = 256;
+
 /** Flag: the record has a timestamp delta, in milliseconds from the timestamp of its chunk (batch). */
 export const RECORD_HAS_DELTA = 1;
 /** Flag in an encoded record: the record has a key. */

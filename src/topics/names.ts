@@ -2,9 +2,6 @@
 
 import { hash32 } from "../lib/checksum.ts";
 
-/** Maximum number of partitions of a topic. */
-export const PARTITIONS_MAX = 256;
-
 const NAME = /^[A-Za-z0-9._-]{1,120}$/;
 
 /** Whether a text is a valid topic name: 1 to 120 of `A-Z a-z 0-9 . _ -`. */

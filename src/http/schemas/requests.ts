@@ -2,6 +2,7 @@
 
 import * as v from "valibot";
 import { limits } from "../../config/mod.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
   atMost,
   baseUrlInBody,
@@ -238,7 +239,7 @@ export const CreateTopicQuery = v.object({
 export const CreateTopicBody = v.object({
   name: nameInBody("Name of the topic."),
   partitions: v.optional(
-    integerInBody(1, limits.TOPIC_PARTITIONS_MAX, "Number of partitions. Default 8."),
+    integerInBody(1, PARTITIONS_PER_TOPIC_MAX, "Number of partitions. Default 8."),
   ),
   mode: v.optional(
     v.pipe(

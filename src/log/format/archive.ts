@@ -10,10 +10,11 @@ import {
   CommandCursor,
   putChunk,
 } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { damaged, type FileError, type Files, type ReadableFiles } from "../disk.ts";
 import type { StoredSlice } from "../read/walk.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
-import { GrowingIndex, PARTITIONS_PER_TOPIC_MAX, partitionKey } from "./offset-index.ts";
+import { GrowingIndex, partitionKey } from "./offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND,

@@ -14,6 +14,7 @@ import { assert } from "../../lib/assert.ts";
 import { getU64, putU64, viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { FORMAT_VERSION } from "./files.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader } from "./segment.ts";
 
@@ -25,9 +26,6 @@ const POINT_BYTES = 32;
 
 /** Distance, in bytes of the log, between two entries for the same partition in a segment's sparse index. */
 export const POINT_SPACING_BYTES = 256 * 1024;
-
-/** Maximum number of partitions per topic. A partition's numeric key is topic id × this limit + partition number. */
-export const PARTITIONS_PER_TOPIC_MAX = 256;
 
 /** Combines a topic id and a partition number into one number, the partition key. */
 export const partitionKey = (topicId: number, partition: number): number =>

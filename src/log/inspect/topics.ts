@@ -2,10 +2,10 @@
 // start and end offsets only rise.
 
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { FileError, type Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
-import { PARTITIONS_PER_TOPIC_MAX } from "../format/offset-index.ts";
 import { ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { EntryVisitor } from "../format/segment-scan.ts";
 import { StateFileReader } from "../state/state-file.ts";

@@ -4,8 +4,9 @@
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor, newRemembered } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
-import { PARTITIONS_PER_TOPIC_MAX, type SegmentIndex } from "../format/offset-index.ts";
+import type { SegmentIndex } from "../format/offset-index.ts";
 import type { ChainEnd } from "../format/segment.ts";
 import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
 import { DeltaBuilder } from "../state/delta.ts";

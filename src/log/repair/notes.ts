@@ -8,7 +8,8 @@ import {
   type ControlCommand,
   putCommand,
 } from "../../model/command-codec.ts";
-import { PARTITIONS_PER_TOPIC_MAX, partitionKey } from "../format/offset-index.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
+import { partitionKey } from "../format/offset-index.ts";
 import type { DeltaBuilder } from "../state/delta.ts";
 import { StateOutline } from "./state-outline.ts";
 

@@ -3,9 +3,10 @@
 
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { parseFileName } from "../format/files.ts";
-import { PARTITIONS_PER_TOPIC_MAX, partitionKey } from "../format/offset-index.ts";
+import { partitionKey } from "../format/offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND,

@@ -3,7 +3,8 @@
 // loaded.
 
 import { COMMAND, type CommandCursor, type ControlCommand } from "../../model/command-codec.ts";
-import { PARTITIONS_PER_TOPIC_MAX, partitionKey } from "../format/offset-index.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
+import { partitionKey } from "../format/offset-index.ts";
 
 /** The mode number of a rocket (in-memory) topic in its `topicCreated` command. */
 const ROCKET = 1;

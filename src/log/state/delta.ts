@@ -2,8 +2,8 @@
 
 import { ByteWriter, viewOf } from "../../lib/bytes.ts";
 import { COMMAND, CommandCursor, isMessage, putCommand } from "../../model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import type { Files } from "../disk.ts";
-import { PARTITIONS_PER_TOPIC_MAX } from "../format/offset-index.ts";
 import type { ChainEnd } from "../format/segment.ts";
 import { KeyItems } from "./key-items.ts";
 import { MessageItems } from "./message-items.ts";

@@ -45,7 +45,7 @@ export interface LogTuning {
   /** Bytes that a read of log entries requests from the disk at a time, and the number of such buffers that are kept for reuse. */
   readonly entryPieceBytes: number;
   readonly entryPiecesKept: number;
-  /** Maximum number of cached log positions, from which reads of log entries continue without a search. Each follower has one more. */
+  /** Maximum number of file positions of log entries in the cache that all readers share. Each follower also has one cached position of its own. */
   readonly entryPlacesMax: number;
 }
 

@@ -68,9 +68,10 @@ export class HandOut {
   }
 
   /**
-   * Leases up to `limit` work queue messages in the log entry being built. The result's `isChanged` says whether the queue's state
-   * has changed, which can happen without a lease. If records must first be read from disk, the result has the promise
-   * `reading`, which resolves when more messages may be available.
+   * Leases up to `limit` messages of a work queue to a worker, and records the leases in the next Raft log entry.
+   * The result's `isChanged` says whether the call changed the queue's state. It can be true even if no message was leased.
+   * If records must first be read from disk, the result contains the promise `reading`. That promise resolves when more
+   * messages may be available.
    */
   lease(
     queue: Queue,

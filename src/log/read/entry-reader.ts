@@ -58,7 +58,7 @@ export class EntryReader {
   #generation = 0;
   /** Cached file positions by log index: where earlier reads ended, so that the next read needs no search. */
   readonly #places = new Map<number, Place>();
-  /** Where the last read for each follower ended. Kept apart from `#places`, so that other readers cannot evict it. */
+  /** For each follower, the file position of the next log entry to send to it. Other readers of the log cannot evict these positions. */
   readonly #followerPlaces = new Map<string, { readonly index: number; readonly place: Place }>();
   /** Called when a read of log entries finds a damaged segment, before the read's promise is rejected. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
@@ -83,7 +83,8 @@ export class EntryReader {
    * until `release`. The result is empty if the log was truncated during the read. Rejects with `DamagedRecords` if
    * entries cannot be read or are damaged.
    *
-   * @param follower The node that the entries are for. Its next read continues where this one ends, without a search.
+   * @param follower Node id of the follower that will receive the log entries. The reader caches the file position after
+   * the last entry, so that the next read for this follower does not have to search the segment.
    */
   read(
     firstIndex: number,
@@ -106,7 +107,7 @@ export class EntryReader {
     return span;
   }
 
-  /** Whether a read of the Raft log entry at `index` for `follower` needs no disk access. The entry must exist. */
+  /** Whether the leader can send the Raft log entry at `index` to `follower` from memory, without a disk read. The entry must exist. */
   isInMemory(index: number, follower: string): boolean {
     const { segment, position } = this.#placeOf(index, follower);
     return position >= segment.position || this.#tail.find(segment.sequence, position);

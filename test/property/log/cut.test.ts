@@ -49,7 +49,7 @@ class World {
   readonly #startSegmentBytes: number;
   readonly #tuning: Partial<LogTuning>;
   #salt = 1;
-  /** Index of the log entry that `follow` reads next. */
+  /** Index of the next log entry to read for the simulated follower. */
   #followedIndex = 1;
 
   constructor(seed: number, tuning: Partial<LogTuning> = {}) {
@@ -183,7 +183,7 @@ class World {
     this.#checkRead(first, until, 1 + this.prng.below(20_000));
   }
 
-  /** Reads the next entry for a follower that goes through the log in order, and starts again at its end. */
+  /** Reads and checks one log entry as a leader does for a follower: in index order, and from index 1 again after the last entry. */
   follow(): void {
     const last = this.log.placedEnd.index;
     if (last === 0 || this.log.isCutting) return;
@@ -249,7 +249,7 @@ class World {
     }
   }
 
-  /** Completes all writes. */
+  /** Runs the simulated disk until the pending log writes are complete. */
   settle(): void {
     for (let i = 0; i < 200; i++) {
       this.disk.step();

@@ -1,6 +1,6 @@
 // A sorted list of addresses: numbers by which the caller finds its items, such as keys. The list consists of blocks of
 // numbers, without an object per item. A binary search finds the block, and then the position in it. A full block is split
-// in two.
+// in two. Any two neighbours together fill more than half a block, so an address takes at most 32 bytes in any order of changes.
 
 import { assert } from "./assert.ts";
 
@@ -87,7 +87,7 @@ export class OrderedAddresses {
     if (block === undefined) {
       block = this.#append(this.#blocks.length);
     } else if (block.count === this.#blockAddressesMax) {
-      const isAtEnd = this.#place === block.count;
+      const isAtEnd = this.#place === block.count && this.#block === this.#blocks.length - 1;
       if (isAtEnd) {
         // Start a new block instead of splitting, so that keys inserted in ascending order fill whole blocks.
         block = this.#append(this.#block + 1);
@@ -119,18 +119,25 @@ export class OrderedAddresses {
     this.#size -= 1;
     this.#noteFirst(this.#block);
     if (block.count === 0) this.#dropBlock(this.#block);
-    else this.#join(block);
+    else if (!this.#join(this.#block)) this.#join(this.#block - 1);
+    // The only block has no neighbour to join, so it shrinks.
+    const only = this.#blocks.length === 1 ? this.#blocks[0] : undefined;
+    if (only !== undefined && 4 * only.count < only.addresses.length)
+      this.#resize(only, 2 * only.count);
   }
 
-  /** Merges a block of the sorted list with the next block, if both together fill at most half a block. */
-  #join(block: Block): void {
-    const next = this.#blocks[this.#block + 1];
-    if (next === undefined || 2 * (block.count + next.count) > this.#blockAddressesMax) return;
+  /** Merges the block at `at` with the next one, if both together fill at most half a block. Returns whether it did. */
+  #join(at: number): boolean {
+    const block = this.#blocks[at];
+    const next = this.#blocks[at + 1];
+    if (block === undefined || next === undefined) return false;
     const count = block.count + next.count;
+    if (2 * count > this.#blockAddressesMax) return false;
     if (count > block.addresses.length) this.#resize(block, count);
     block.addresses.set(next.addresses.subarray(0, next.count), block.count);
     block.count = count;
-    this.#dropBlock(this.#block + 1);
+    this.#dropBlock(at + 1);
+    return true;
   }
 
   #noteFirst(at: number): void {

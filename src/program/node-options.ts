@@ -16,8 +16,6 @@ import { BUILD } from "./build.ts";
 
 /** Raft timer ticks per heartbeat interval. Election timeouts are counted in ticks. */
 const TICKS_PER_HEARTBEAT = 3;
-/** Memory that the key-value store may use beyond twice this node's limit: another leader may have accepted keys under a higher limit. */
-const KEY_MEMORY_EXTRA_BYTES = 64 << 20;
 const SLAB_BYTES = 4 << 20;
 /** Size of a segment that startup must create, as for a new log: small enough to zero-fill in milliseconds, large enough for an ordinary write. */
 const START_SEGMENT_BYTES = 4 << 20;
@@ -89,8 +87,6 @@ export function createNode(
       addresses: cluster.nodes,
       catchUpBytes: cluster.catchUpBytes,
     },
-    // Other leaders may have accepted keys under a higher memory limit. This node's key-value store must hold those too, up to this bound.
-    keyMemoryBytesMax: 2 * config.keyBytesMax + KEY_MEMORY_EXTRA_BYTES,
     featureLevelMax: config.featureLevelMax,
     version: BUILD.version,
     requestBytesMax: config.bodyBytesMax + config.bodyBytesMax / 4,

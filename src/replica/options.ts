@@ -42,8 +42,6 @@ export interface ReplicaOptions {
   readonly trace?: LoopTrace;
   readonly limits: LogLimits;
   readonly cluster: ClusterOptions;
-  /** Bytes of memory that the key-value store may take before the node stops; no limit when absent. */
-  readonly keyMemoryBytesMax?: number;
   /**
    * Bytes that one request may put into the log; the size of a segment when absent. The key and headers of a batch are stored
    * with each of its records, so they count once per record.

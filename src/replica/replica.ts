@@ -3,7 +3,6 @@
 // follower the entries that it lacks. The simulator runs this same class.
 
 import type { KvState } from "../kv/mod.ts";
-import { FatalError } from "../lib/fatal.ts";
 import type { Logger } from "../lib/logger.ts";
 import {
   type ChainEnd,
@@ -155,7 +154,6 @@ export class Replica {
     this.#applier = recovered.applier;
     this.#appliedChain = recovered.log.appliedChain;
     this.replayedEntries = recovered.log.replayedEntries;
-    this.#checkMemory();
 
     const consensus = new Consensus(options, recovered, {
       lose: () => this.#lose(),
@@ -200,7 +198,6 @@ export class Replica {
       this.events.topicChanged(topicId);
     };
     this.#applier.onKeyChange = (namespace, index) => {
-      this.#checkMemory();
       this.events.keyChanged(namespace.id, index);
       this.readers.grant(namespaceWaitKey(namespace.id), index + 1);
       // The namespace may be new. Readers that wait for a namespace which does not exist yet do not know its id, so wake all of them.
@@ -225,16 +222,6 @@ export class Replica {
       this.logger.warn("node_list_differs", { members });
     }
     this.#meetPeers(this.membership);
-  }
-
-  #checkMemory(): void {
-    const { keyMemoryBytesMax = Number.POSITIVE_INFINITY } = this.#options;
-    const { memoryBytes } = this.kv;
-    if (memoryBytes > keyMemoryBytesMax)
-      throw new FatalError(
-        "state_over_budget",
-        `Cannot hold the keys of the log: they take ${memoryBytes} bytes, the limit is ${keyMemoryBytesMax}. Raise RF_KV_BYTES`,
-      );
   }
 
   /** What this node tells its peers about itself in the handshake. */

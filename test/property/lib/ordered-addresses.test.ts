@@ -59,3 +59,34 @@ test("findNext compares a key that follows all others once", () => {
   }
   expect(comparisons).toBe(KEYS - 1);
 });
+
+const COUNT = 5000;
+const ORDERS: Record<string, (i: number) => number> = {
+  ascending: (i) => i,
+  descending: (i) => COUNT - 1 - i,
+  "descending behind a full block": (i) => (i < 256 ? i : COUNT + 255 - i),
+  "from both ends": (i) => (i % 2 === 0 ? i / 2 : COUNT - (i + 1) / 2),
+  scattered: (i) => (i * 2617) % COUNT,
+};
+
+test.each(Object.entries(ORDERS))(
+  "an address takes at most 32 bytes when they are inserted %s, and removed in any order",
+  (_name, inserted) => {
+    for (const removed of Object.values(ORDERS)) {
+      const memory = { bytes: 0 };
+      const list = new OrderedAddresses(256, memory);
+      let worst = 0;
+      const change = (address: number, isInsert: boolean): void => {
+        list.find((other) => other - address);
+        if (isInsert) list.insert(address);
+        else list.remove(address);
+        // Of an odd number of blocks, one has no partner.
+        worst = Math.max(worst, memory.bytes - 32 * list.size - (list.size > 128 ? 2048 : 0));
+      };
+      for (let i = 0; i < COUNT; i++) change(inserted(i), true);
+      for (let i = 0; i < COUNT; i++) if (removed(i) % 100 !== 0) change(removed(i), false);
+      expect([...list.all()]).toEqual(Array.from({ length: COUNT / 100 }, (_, i) => 100 * i));
+      expect(worst).toBe(0);
+    }
+  },
+);

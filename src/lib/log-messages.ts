@@ -27,6 +27,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   checkpoint_failed: "Cannot store a checkpoint in the bucket: trying again",
   checkpoint_stored: "Stored a checkpoint in the bucket",
   cluster_founded: "Founded a new cluster",
+  compaction_point_restored:
+    "The manifest had an outdated compaction point: using the end of the state snapshot",
   connected_from: "Accepted a connection from a peer",
   connected_to: "Opened a connection to a peer",
   connections_full: "The connection limit is reached: accepting no new clients",

@@ -9,8 +9,13 @@ import { aloneAs } from "../../model/cluster.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { encodeArchiveHeader } from "../format/archive.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import { EMPTY_MANIFEST, readManifest, type SealedSegment } from "../format/manifest.ts";
-import { encodeChecked, MANIFEST_FILE } from "../format/metadata.ts";
+import {
+  EMPTY_MANIFEST,
+  encodeManifest,
+  readManifest,
+  type SealedSegment,
+} from "../format/manifest.ts";
+import { MANIFEST_FILE } from "../format/metadata.ts";
 import { renamedIndex } from "../format/offset-index.ts";
 import {
   type ChainEnd,
@@ -183,7 +188,7 @@ export class Restore implements BackupVisitor {
       openFrom: this.#nextSequence,
       segments: all,
     };
-    replaceFile(this.#files, MANIFEST_FILE, encodeChecked(manifest));
+    replaceFile(this.#files, MANIFEST_FILE, encodeManifest(manifest));
     const { nodeId, randomId } = this.#options;
     const incarnation = randomId();
     writeIdentity(this.#files, {

@@ -1,9 +1,10 @@
 // The manifest: the list of all files that belong to the log.
 
+import { assert } from "../../lib/assert.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt, unusable } from "./damage.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
-import { decodeChecked, MANIFEST_FILE, readWhole } from "./metadata.ts";
+import { decodeChecked, encodeChecked, MANIFEST_FILE, readWhole } from "./metadata.ts";
 import type { ChainEnd } from "./segment.ts";
 
 /** The manifest's description of a segment that takes no more writes. */
@@ -101,6 +102,35 @@ export const endOf = (segment: SealedSegment): ChainEnd => ({
   checksum: segment.lastChecksum,
   timestampMs: segment.lastTimestampMs,
 });
+
+/** The index up to which the sealed segments continue the compaction point without a gap. */
+export function unbrokenTo({ segments, compacted }: Manifest): number {
+  let end = compacted?.index ?? 0;
+  for (const { firstIndex, lastIndex } of segments) if (firstIndex === end + 1) end = lastIndex;
+  return end;
+}
+
+/** Encodes a manifest for the disk. Asserts that a start can use it: the older one on the disk is better than one that it cannot. */
+export function encodeManifest(manifest: Manifest): Uint8Array {
+  const { segments, archives, base, compacted, open, incoming } = manifest;
+  const start = compacted?.index ?? 0;
+  let end = start;
+  for (const { firstIndex, lastIndex } of segments) {
+    if (firstIndex <= start) continue;
+    assert(firstIndex === end + 1, `The manifest must list the entries after index ${end}`);
+    end = lastIndex;
+  }
+  const baseIndex = base?.lastIndex ?? 0;
+  assert(
+    start <= baseIndex && baseIndex <= end,
+    `The base must end between index ${start} and ${end}, not at ${baseIndex}`,
+  );
+  const listed = [...segments, ...archives, ...(base === null ? [] : [base])];
+  const used = new Set([...listed.map(({ sequence }) => sequence), ...open]);
+  assert(used.size === listed.length + open.length, "The manifest must list each file once");
+  assert(!incoming.some((noted) => used.has(noted)), "A start must not remove a file of the log");
+  return encodeChecked(manifest);
+}
 
 /** Reads the manifest of a data directory. Throws if the manifest says that the log is corrupt. */
 export function readManifest(files: Files): Manifest {

@@ -5,12 +5,12 @@ import { assert } from "../../lib/assert.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import type { FileError, Files } from "../disk.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
-import { endOf, type Manifest } from "../format/manifest.ts";
-import { encodeChecked, MANIFEST_FILE } from "../format/metadata.ts";
+import { encodeManifest, endOf, type Manifest } from "../format/manifest.ts";
+import { MANIFEST_FILE } from "../format/metadata.ts";
 import { CHAIN_START, type ChainEnd } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 import { beforeIn, filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
-
+import { withoutGap } from "../recovery/files.ts";
 import { replaceFile } from "../run-job.ts";
 
 /** What `IncomingFiles` needs from its owner, which is the running log or a restore. */
@@ -131,32 +131,27 @@ export class IncomingFiles {
     const kept = new Set(this.#sequences);
     const old = files.list().filter((name) => !kept.has(parseFileName(name)?.sequence ?? -1));
     const incoming = old.flatMap((name) => parseFileName(name)?.sequence ?? []);
-    replaceFile(
-      files,
-      MANIFEST_FILE,
-      encodeChecked({
-        ...manifest,
-        nextSequence,
-        openFrom: nextSequence,
-        open: [],
-        incoming: [...new Set(incoming)],
-        compacted,
-        clean,
-        segments: segments.map(({ salt: _salt, ...segment }, file) => ({
-          ...segment,
-          sequence: sequenceOf(file),
-          isDerived: true,
-        })),
-        archives: archives.map((archive, i) => ({
-          ...archive,
-          sequence: sequenceOf(segments.length + i),
-        })),
-        base:
-          base === null
-            ? null
-            : { ...base, sequence: sequenceOf(segments.length + archives.length) },
-      }),
-    );
+    const installed = withoutGap(files, {
+      ...manifest,
+      nextSequence,
+      openFrom: nextSequence,
+      open: [],
+      incoming: [...new Set(incoming)],
+      compacted,
+      clean,
+      segments: segments.map(({ salt: _salt, ...segment }, file) => ({
+        ...segment,
+        sequence: sequenceOf(file),
+        isDerived: true,
+      })),
+      archives: archives.map((archive, i) => ({
+        ...archive,
+        sequence: sequenceOf(segments.length + i),
+      })),
+      base:
+        base === null ? null : { ...base, sequence: sequenceOf(segments.length + archives.length) },
+    });
+    replaceFile(files, MANIFEST_FILE, encodeManifest(installed));
     for (const name of old) if (parseFileName(name) !== undefined) files.remove(name);
     files.syncDirectory();
   }

@@ -101,7 +101,7 @@ export class KeyCompactor {
   limitClean(key: number, offset: number): void {
     const { manifest } = this.#options;
     if (offset < this.cleanTo(key))
-      manifest.note({ clean: { ...manifest.current.clean, [key]: offset } });
+      manifest.note(({ clean }) => ({ clean: { ...clean, [key]: offset } }));
   }
 
   /** Requests a pass that removes every replaced record, also from the active segment. */
@@ -274,7 +274,10 @@ export class KeyCompactor {
     if (raised.length === 0) return;
     const all = [...Object.entries(manifest.current.clean ?? {}), ...raised];
     const live = all.filter(([key]) => floorOf(Number(key)) < Infinity);
-    manifest.change({ clean: Object.fromEntries(live) }, () => undefined);
+    manifest.change(
+      () => ({ clean: Object.fromEntries(live) }),
+      () => undefined,
+    );
   }
 
   /** A key map that is large enough for the records of these partitions, or as large as allowed. */

@@ -8,9 +8,9 @@ import type { FileError, Files } from "../disk.ts";
 import { keptBytes } from "../format/archive.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
-import type { ArchiveFile, Manifest } from "../format/manifest.ts";
+import type { Manifest } from "../format/manifest.ts";
 import { IndexFile } from "../format/offset-index.ts";
-import { type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
+import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import type { ArchivePlan, JobResult, WriteArchiveJob } from "../jobs.ts";
 import type { KeyCompactor } from "../keys/key-compactor.ts";
@@ -18,6 +18,7 @@ import type { KeyStep, KeySteps } from "../keys/key-pass.ts";
 import { archiveOf, hasEntries, type LiveSegment, nameOf, openArchive } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
+import type { ManifestEdit } from "../upkeep/manifest-owner.ts";
 import { CHUNK, CHUNK_FIELDS, planBytes, plannedBytes, sourceOf } from "./archive-jobs.ts";
 import { type Floors, LiveShares, shareOf } from "./live-share.ts";
 
@@ -44,8 +45,8 @@ export interface ReclaimOptions {
   readonly segmentBytes: number;
   readonly tuning: LogTuning;
   readonly keys: KeyCompactor;
-  /** Changes fields of the manifest, and calls `then` when it is durable. */
-  readonly changeManifest: (changed: Partial<Manifest>, then: () => void) => void;
+  /** Changes the manifest, and calls `then` when it is durable. */
+  readonly changeManifest: (edit: ManifestEdit, then: () => void) => void;
   /** Called with the files that compaction has taken out of the log, to close and delete them. */
   readonly reclaimed: (olds: readonly LiveSegment[]) => void;
   /** Whether the log is about to be closed. */
@@ -438,26 +439,15 @@ export class Reclaimer {
     archive: LiveSegment | undefined,
     then: () => void = () => undefined,
   ): void {
-    const { segments, host, changeManifest, reclaimed } = this.#options;
-    const { manifest } = host;
-    const gone = new Set(olds.map(({ sequence }) => sequence));
-    let { compacted } = segments;
-    for (const old of olds) {
-      const { kind, chain } = old;
-      if (kind === "log" && hasEntries(old) && chain.index > compacted.index) compacted = chain;
-    }
-    const archives: ArchiveFile[] = manifest.archives.filter(({ sequence }) => !gone.has(sequence));
-    if (archive !== undefined) archives.push(archiveOf(archive));
-    archives.sort((left, right) => left.firstIndex - right.firstIndex);
-    const incoming = manifest.incoming.filter((noted) => noted !== archive?.sequence);
-    this.#busy += 1;
-    const change = {
-      segments: manifest.segments.filter(({ sequence }) => !gone.has(sequence)),
-      archives,
-      compacted: compacted.index === 0 ? null : compacted,
-      incoming: [...incoming, ...gone],
+    const { changeManifest, reclaimed } = this.#options;
+    let compacted = CHAIN_START;
+    const edit: ManifestEdit = (newest) => {
+      const change = replacing(newest, olds, archive);
+      compacted = change.compacted ?? CHAIN_START;
+      return change;
     };
-    changeManifest(change, () => {
+    this.#busy += 1;
+    changeManifest(edit, () => {
       this.#busy -= 1;
       this.probe.runs += 1;
       this.probe.files += olds.length;
@@ -491,6 +481,28 @@ export class Reclaimer {
     if (run.rewrite !== undefined) this.#pass = undefined;
     this.#notBeforeMs = (this.#lastMs ?? 0) + this.#options.tuning.reclaimAgainMs;
   }
+}
+
+/** The fields of `manifest` that change when `archive`, if there is one, takes the place of `olds`. */
+function replacing(
+  manifest: Manifest,
+  olds: readonly LiveSegment[],
+  archive: LiveSegment | undefined,
+): Pick<Manifest, "segments" | "archives" | "compacted" | "incoming"> {
+  const gone = new Set(olds.map(({ sequence }) => sequence));
+  let { compacted } = manifest;
+  for (const old of olds) {
+    const isLater = old.chain.index > (compacted?.index ?? 0);
+    if (old.kind === "log" && hasEntries(old) && isLater) compacted = old.chain;
+  }
+  const archives = manifest.archives.filter(({ sequence }) => !gone.has(sequence));
+  if (archive !== undefined) archives.push(archiveOf(archive));
+  return {
+    segments: manifest.segments.filter(({ sequence }) => !gone.has(sequence)),
+    archives: archives.sort((left, right) => left.firstIndex - right.firstIndex),
+    compacted,
+    incoming: [...manifest.incoming.filter((noted) => noted !== archive?.sequence), ...gone],
+  };
 }
 
 function pieceBytes(chunks: Float64Array): number {

@@ -6,7 +6,12 @@ import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { indexArchive } from "../format/archive.ts";
 import { corrupt } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
-import type { ArchiveFile, Manifest, SealedSegment } from "../format/manifest.ts";
+import {
+  type ArchiveFile,
+  type Manifest,
+  type SealedSegment,
+  unbrokenTo,
+} from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
 import {
@@ -167,6 +172,18 @@ export function foldBase(
     report("base_rebuilt", { what: error.message });
     return undefined;
   }
+}
+
+/**
+ * Version 0.3.0 could write an earlier compaction point back, so that reclaimed entries seem to be missing. The base has
+ * their state and the archives have their records, so the end of the base is a valid compaction point.
+ * Returns `manifest` itself if it has no such gap.
+ */
+export function withoutGap(files: Files, manifest: Manifest): Manifest {
+  const { base } = manifest;
+  if (base === null || unbrokenTo(manifest) >= base.lastIndex) return manifest;
+  const { header } = new StateFileReader(files, fileName(base.sequence, "base"), corrupt);
+  return { ...manifest, compacted: header.chain };
 }
 
 /** Passes every item of a full or incremental state snapshot to the callback `fold`. */

@@ -10,6 +10,7 @@ import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
 import {
+  encodeManifest,
   type Manifest,
   missingFiles,
   readManifest,
@@ -54,6 +55,7 @@ import {
   prepareSegment,
   type Report,
   recoverArchive,
+  withoutGap,
   writeAgain,
 } from "./files.ts";
 import { type Identity, removeLeftovers } from "./identity.ts";
@@ -171,8 +173,11 @@ class Recovery {
     this.#meta = meta;
     this.#hardState = hardState;
     this.#stateCounter = stateCounter;
-    this.#manifest = readManifest(files);
+    const found = readManifest(files);
+    this.#manifest = withoutGap(files, found);
     this.#compacted = this.#manifest.compacted ?? CHAIN_START;
+    if (this.#manifest !== found)
+      options.report("compaction_point_restored", { index: this.#compacted.index });
     this.#decidesAlone = isAlone(hardState.membership, meta.nodeId);
     // Refuse a manifest that is older than the saved Raft state says: it may list log entries that another leader has replaced since.
     if (!this.#decidesAlone && this.#manifest.nextSequence < (hardState.manifestSequence ?? 0))
@@ -469,7 +474,7 @@ class Recovery {
 
   #saveManifest(change: Partial<Manifest>): void {
     this.#manifest = { ...this.#manifest, ...change };
-    replaceFile(this.#files, MANIFEST_FILE, encodeChecked(this.#manifest));
+    replaceFile(this.#files, MANIFEST_FILE, encodeManifest(this.#manifest));
   }
 
   /** Seals a segment with a torn write after its last complete entry; the log continues in another file. A torn write was never acknowledged. */

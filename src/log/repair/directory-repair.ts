@@ -10,6 +10,7 @@ import { fileName, parseFileName } from "../format/files.ts";
 import {
   type ArchiveFile,
   type BaseFile,
+  encodeManifest,
   endOf,
   type Manifest,
   missingFiles,
@@ -362,7 +363,7 @@ class Repair {
       archives: this.#archives.map(({ archive }) => archive),
     };
     files.syncDirectory();
-    replaceFile(files, MANIFEST_FILE, encodeChecked(manifest));
+    replaceFile(files, MANIFEST_FILE, encodeManifest(manifest));
     if (this.#isMetaLost) replaceFile(files, META_FILE, encodeChecked(this.#meta));
     const old = this.#manifest.base;
     if (old !== null && old.sequence !== base?.sequence)

@@ -1,11 +1,15 @@
 // The manifest of an open log. All changes to it go through this class, which writes them to the disk in order.
 
+import { assert } from "../../lib/assert.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import { writeFailed } from "../format/damage.ts";
-import type { Manifest } from "../format/manifest.ts";
-import { encodeChecked, MANIFEST_FILE } from "../format/metadata.ts";
+import { encodeManifest, type Manifest } from "../format/manifest.ts";
+import { MANIFEST_FILE } from "../format/metadata.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { DiskSpace } from "./space.ts";
+
+/** A change of the manifest: returns the fields that change, given the newest manifest. */
+export type ManifestEdit = (newest: Manifest) => Partial<Manifest>;
 
 /** The only writer of one log's manifest. */
 export class ManifestOwner {
@@ -15,6 +19,8 @@ export class ManifestOwner {
   savedSequence: number;
   /** Callbacks that wait for a manifest write which failed because the disk was full. The older manifest on disk is still correct. */
   readonly #unwritten: (() => void)[] = [];
+  /** Number of writes of the manifest that have not completed. */
+  #writes = 0;
   readonly #jobs: DiskJobs;
   readonly #space: DiskSpace;
   readonly #findOpen: (manifest: Manifest) => readonly number[];
@@ -49,44 +55,54 @@ export class ManifestOwner {
     return this.#nextSequence++;
   }
 
-  /** Changes fields of the manifest, without writing it. They reach the disk with the next `change`. */
-  note(changed: Partial<Manifest>): void {
-    this.#current = { ...this.#current, ...changed };
+  /** Changes the manifest, without writing it. The change reaches the disk with the next write. */
+  note(edit: ManifestEdit): void {
+    const before = this.#current;
+    const after = { ...before, ...edit(before) };
+    assert(
+      (after.compacted?.index ?? 0) >= (before.compacted?.index ?? 0),
+      "The compaction point must not move back",
+    );
+    this.#current = after;
   }
 
-  /** Changes fields of the manifest, and calls `then` when it is durable. On a full disk that may be much later. */
-  change(changed: Partial<Manifest>, then: () => void): void {
-    this.note(changed);
+  /** Changes the manifest, and writes it. See `save`. */
+  change(edit: ManifestEdit, then: () => void): void {
+    this.note(edit);
+    this.save(then);
+  }
+
+  /** Writes the manifest, and calls `then` when it is durable. On a full disk that may be much later, but the calls keep their order. */
+  save(then: () => void): void {
     const nextSequence = this.#nextSequence;
-    this.note({ nextSequence, open: this.#findOpen(this.#current) });
-    const bytes = encodeChecked(this.#current);
+    this.note((newest) => ({ nextSequence, open: this.#findOpen(newest) }));
+    const bytes = encodeManifest(this.#current);
+    this.#writes += 1;
     this.#jobs.run({ kind: "replace_file", name: MANIFEST_FILE, bytes }, (error) => {
+      this.#writes -= 1;
+      this.#unwritten.push(then);
       if (error?.kind === "no_space") {
         this.#space.freeBytes = 0;
-        this.#unwritten.push(then);
         return undefined;
       }
       if (error !== undefined) throw writeFailed("Cannot write the manifest", error);
       this.savedSequence = nextSequence;
-      then();
+      // This manifest also has the changes of the earlier writes that failed.
+      for (const written of this.#unwritten.splice(0)) written();
       return undefined;
     });
   }
 
   /** Retries manifest writes that failed because the disk was full. */
   retry(): void {
-    if (this.#unwritten.length === 0) return;
-    const waiting = this.#unwritten.splice(0);
-    this.change({}, () => {
-      for (const then of waiting) then();
-    });
+    if (this.#unwritten.length > 0 && this.#writes === 0) this.save(() => undefined);
   }
 
   /** Records in the manifest that the log is corrupt, and stops the node. The next start is refused with a message that names `ayder inspect`. */
   condemn(message: string): undefined {
     // Other writes of the manifest may complete before the node stops: they must record the corruption, too.
-    this.note({ damage: message });
-    const bytes = encodeChecked(this.#current);
+    this.note(() => ({ damage: message }));
+    const bytes = encodeManifest(this.#current);
     this.#jobs.run({ kind: "replace_file", name: MANIFEST_FILE, bytes }, () => {
       throw new FatalError("log_corrupt", message);
     });

@@ -5,12 +5,7 @@ import { assert } from "../../lib/assert.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
-import {
-  type ArchiveFile,
-  inLogOrder,
-  type Manifest,
-  type SealedSegment,
-} from "../format/manifest.ts";
+import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
@@ -25,7 +20,7 @@ import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
 import { DiskJobs } from "./disk-jobs.ts";
-import { ManifestOwner } from "./manifest-owner.ts";
+import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
 import { DiskSpace } from "./space.ts";
@@ -69,7 +64,8 @@ export class Upkeep {
   /** The segment that is being preallocated (filled with zeros). */
   #preparing: SegmentHeader | undefined;
   readonly #underived: LiveSegment[];
-  #isDeriving = false;
+  /** The segment whose index is being written, or whose damage has stopped that. */
+  #deriving: LiveSegment | undefined;
   #isMerging = false;
   constructor(options: {
     readonly disk: Disk;
@@ -114,7 +110,7 @@ export class Upkeep {
       clusterId,
       segmentBytes: options.limits.segmentBytes,
       tuning: this.#tuning,
-      changeManifest: (changed, then) => manifest.change(changed, then),
+      changeManifest: (edit, then) => manifest.change(edit, then),
       reclaimed: (olds) => this.#reclaimed(olds),
       onDamage: (segment, message) => this.onDamage(segment, message),
     });
@@ -206,8 +202,9 @@ export class Upkeep {
     this.jobs.run({ kind: "remove_files", names }, (error) => {
       if (error !== undefined) return this.#jobFailed(error);
       // The files are deleted now, so take them off the manifest's list of files to delete. The next manifest write saves this.
-      const { incoming } = this.manifest.current;
-      this.manifest.note({ incoming: incoming.filter((sequence) => !gone.has(sequence)) });
+      this.manifest.note(({ incoming }) => ({
+        incoming: incoming.filter((sequence) => !gone.has(sequence)),
+      }));
       return undefined;
     });
   }
@@ -233,7 +230,7 @@ export class Upkeep {
           return undefined;
         }),
       noteIncoming: (sequences, then) =>
-        manifest.change({ incoming: [...manifest.current.incoming, ...sequences] }, then),
+        manifest.change(({ incoming }) => ({ incoming: [...incoming, ...sequences] }), then),
     };
   }
 
@@ -245,18 +242,10 @@ export class Upkeep {
     const bytes = this.#files.map(fileName(sequence, "index"));
     fresh.index = (bytes && IndexFile.open(bytes, sequence, this.#clusterId)) ?? old.index;
     fresh.terms.push(...old.terms);
-    const at = this.#underived.indexOf(old);
-    if (at >= 0) this.#underived.splice(at, 1);
-    if (at === 0) this.#isDeriving = false;
+    this.#endDeriving(old);
     this.#segments.replace(old, fresh);
     this.keys.forget();
-    const known = this.manifest.current.segments.filter(
-      (sealed) => sealed.sequence !== old.sequence,
-    );
-    const segments = inLogOrder([...known, sealedOf(fresh)]);
-    const incoming = this.manifest.current.incoming.filter((noted) => noted !== sequence);
-    const openFrom = this.#openFrom(segments);
-    this.manifest.change({ segments, openFrom, incoming }, () => {
+    this.manifest.change(this.#listing(fresh, old), () => {
       const names = (["log", "index", "delta"] as const).map((kind) =>
         fileName(old.sequence, kind),
       );
@@ -267,18 +256,20 @@ export class Upkeep {
 
   /** Updates the manifest after the log was truncated. All remaining segments are sealed now, and the files of the `dropped` segments are removed. */
   cut(dropped: readonly LiveSegment[], then: () => void): void {
-    // Leave out the segments that the manifest marks for deletion (`incoming`): they must not be listed as part of the log again.
-    const { incoming } = this.manifest.current;
-    const kept = this.#segments
-      .all()
-      .filter(({ kind, sequence }) => kind === "log" && !incoming.includes(sequence));
-    const underived = this.#underived.filter((segment) => !dropped.includes(segment));
-    this.#underived.splice(0, this.#underived.length, ...underived);
+    for (const segment of dropped) this.#endDeriving(segment);
     // Use up a file sequence number, and save the raised counter with the Raft state too. Recovery can then recognise an older
     // manifest that was restored from a copy, which would bring back the log entries that are truncated here.
     this.manifest.allocate();
     const openFrom = (this.#spare ?? this.#preparing)?.sequence ?? this.manifest.nextSequence;
-    this.manifest.change({ segments: kept.map(sealedOf), openFrom }, () => {
+    // Leave out the segments that the manifest marks for deletion (`incoming`): they must not be listed as part of the log again.
+    const edit: ManifestEdit = ({ incoming }) => ({
+      segments: this.#segments
+        .all()
+        .filter(({ kind, sequence }) => kind === "log" && !incoming.includes(sequence))
+        .map(sealedOf),
+      openFrom,
+    });
+    this.manifest.change(edit, () => {
       const names = dropped.map((segment) => fileName(segment.sequence, "log"));
       if (names.length > 0) this.jobs.removeFiles(names);
       this.savedState.nameManifest(then);
@@ -341,7 +332,7 @@ export class Upkeep {
         this.#spare = header;
         this.#isSpareNamed = false;
         this.space.freeBytes = result?.freeBytes ?? this.space.freeBytes;
-        this.manifest.change({}, () => {
+        this.manifest.save(() => {
           this.#isSpareNamed = true;
         });
         return undefined;
@@ -359,9 +350,9 @@ export class Upkeep {
 
   #derive(readyIndex: number): void {
     const segment = this.#underived[0];
-    if (segment === undefined || this.#isDeriving) return;
+    if (segment === undefined || this.#deriving !== undefined) return;
     if (segment.chain.index > readyIndex) return;
-    this.#isDeriving = true;
+    this.#deriving = segment;
     const { sequence, salt, position, previous, chain } = segment;
     const job: DiskJob = {
       kind: "derive_segment",
@@ -374,29 +365,31 @@ export class Upkeep {
       lastIndex: chain.index,
     };
     this.jobs.run(job, (error) => {
+      // A repair has replaced the segment meanwhile.
+      if (this.#deriving !== segment) return undefined;
       if (error?.kind === "no_space") {
-        this.#isDeriving = false;
+        this.#deriving = undefined;
         this.space.freeBytes = 0;
         return undefined;
       }
-      if (error !== undefined) {
-        this.#isDeriving = error.kind === "damaged";
-        return this.#jobFailed(error, segment);
-      }
+      if (error !== undefined) return this.#jobFailed(error, segment);
       segment.isDerived = true;
       segment.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
-      const others = this.manifest.current.segments.filter((known) => known.sequence !== sequence);
-      const segments = inLogOrder([...others, sealedOf(segment)]);
-      const openFrom = this.#openFrom(segments);
-      this.manifest.change({ segments, openFrom }, () => {
+      this.manifest.change(this.#listing(segment, segment), () => {
         const bytes = this.#files.map(fileName(sequence, "index"));
         const index = bytes && IndexFile.open(bytes, sequence, this.#clusterId);
         if (index !== undefined) segment.index = index;
-        this.#underived.shift();
-        this.#isDeriving = false;
+        this.#endDeriving(segment);
       });
       return undefined;
     });
+  }
+
+  /** Takes a segment off the list of those that wait for their index. */
+  #endDeriving(segment: LiveSegment): void {
+    const at = this.#underived.indexOf(segment);
+    if (at >= 0) this.#underived.splice(at, 1);
+    if (this.#deriving === segment) this.#deriving = undefined;
   }
 
   /** Sequence numbers of the segment files that a manifest does not list as sealed. */
@@ -409,13 +402,18 @@ export class Upkeep {
     return this.#spare === undefined ? live : [...live, this.#spare.sequence];
   }
 
-  /** The lowest sequence number of the segment files that are not among the given sealed segments. */
-  #openFrom(segments: readonly SealedSegment[]): number {
-    const known = new Set(segments.map((sealed) => sealed.sequence));
-    const open = this.#segments
-      .all()
-      .find((live) => live.kind === "log" && !known.has(live.sequence));
-    return open?.sequence ?? this.manifest.current.openFrom;
+  /** The change that lists `sealed` in the manifest, in place of `old`. */
+  #listing(sealed: LiveSegment, old: LiveSegment): ManifestEdit {
+    return (newest) => {
+      const others = newest.segments.filter(({ sequence }) => sequence !== old.sequence);
+      const segments = inLogOrder([...others, sealedOf(sealed)]);
+      const incoming = newest.incoming.filter((noted) => noted !== sealed.sequence);
+      const known = new Set([...segments.map(({ sequence }) => sequence), ...incoming]);
+      const open = this.#segments
+        .all()
+        .find(({ kind, sequence }) => kind === "log" && !known.has(sequence));
+      return { segments, incoming, openFrom: open?.sequence ?? newest.openFrom };
+    };
   }
 
   /** Whether a damaged segment may be replaced now. All segments before it must be in the manifest. */
@@ -425,7 +423,7 @@ export class Upkeep {
   }
 
   #merge(): void {
-    if (this.#isMerging || this.#isDeriving) return;
+    if (this.#isMerging || this.#deriving !== undefined) return;
     const baseIndex = this.manifest.current.base?.lastIndex ?? 0;
     const unmerged = this.#segments
       .all()
@@ -458,7 +456,8 @@ export class Upkeep {
       if (error !== undefined) return this.#jobFailed(error);
       assert(result?.base !== undefined, "A merge must return a base");
       const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
-      this.manifest.change({ base }, () => {
+      const edit: ManifestEdit = () => ({ base });
+      this.manifest.change(edit, () => {
         this.#isMerging = false;
         this.reclaimer.wantsBase = false;
         this.merges += 1;

@@ -3,7 +3,10 @@
 
 import { expect, test } from "bun:test";
 import { fileName } from "../../../src/log/format/files.ts";
+import { readManifest } from "../../../src/log/format/manifest.ts";
+import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
 import type { LiveSegment } from "../../../src/log/mod.ts";
+import { replaceFile } from "../../../src/log/run-job.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -138,6 +141,84 @@ test.each(["follower", "leader"] as const)(
     node.powerLoss();
     node.start();
     cluster.settle();
+    expectWhole(cluster, topics);
+  },
+);
+
+/** Fills `count` segments with a topic, and deletes it. */
+function fillWithDead(cluster: SimCluster, count: number): void {
+  const dead = cluster.topic("dead");
+  for (let i = 0; i < 7 * count; i += 1) cluster.produce(dead, "d".repeat(8000));
+  cluster.good(cluster.leader().broker.deleteTopic("dead"));
+}
+
+test("a repair that ends while reclaiming writes the manifest keeps the new compaction point", () => {
+  const cluster = SimCluster.ready({ limits: LIMITS });
+  const topics = fill(cluster);
+  reclaim(cluster);
+  const [node] = cluster.followers();
+  const { log } = node.replica;
+  // Reclaiming rests until the repaired archive is being verified, and then removes the dead segments.
+  const step = log.reclaim.bind(log);
+  let due: Parameters<typeof step> | undefined;
+  log.reclaim = (...view) => {
+    due = view;
+  };
+  fillWithDead(cluster, 4);
+  log.wantBase();
+  cluster.pass(1000);
+  const { name, middle } = archiveOf(node);
+  node.disk.corruptSyncedSector(name, middle);
+  const run = node.disk.run.bind(node.disk);
+  let isVerifying = false;
+  node.disk.run = (job, token) => {
+    isVerifying ||= job.kind === "derive_archive";
+    run(job, token);
+  };
+  const before = log.firstIndex;
+  while (!node.hasSaid("segment_damaged")) {
+    log.scrub();
+    cluster.until(() => log.jobs.isQuiet);
+  }
+  cluster.until(() => isVerifying);
+  if (due !== undefined) step(...due);
+  cluster.until(() => node.hasSaid("segment_repaired"));
+
+  expect(log.firstIndex).toBeGreaterThan(before);
+  expect(readManifest(node.disk.files).compacted?.index).toBe(log.firstIndex - 1);
+  node.restart();
+  cluster.settle();
+  expect(node.hasSaid("compaction_point_restored")).toBe(false);
+  expectWhole(cluster, topics);
+});
+
+test.each([0, 20])(
+  "a directory whose compaction point was written back opens with all its data (%d later records)",
+  (laterCount) => {
+    const cluster = SimCluster.ready({ limits: LIMITS });
+    const topics = fill(cluster);
+    reclaim(cluster);
+    const [node] = cluster.followers();
+    const { compacted } = readManifest(node.disk.files);
+    fillWithDead(cluster, 4);
+    reclaim(cluster);
+    const later = cluster.topic("later");
+    for (let i = 0; i < laterCount; i += 1) cluster.produce(later, "l".repeat(8000));
+    cluster.pass(1000);
+    const { lastIndex } = node.replica.raft;
+    const { incarnation } = node.replica.self;
+    node.kill();
+    const { files } = node.disk;
+    replaceFile(files, MANIFEST_FILE, encodeChecked({ ...readManifest(files), compacted }));
+
+    node.start();
+
+    expect(node.hasSaid("compaction_point_restored")).toBe(true);
+    expect(node.replica.raft.lastIndex).toBe(lastIndex);
+    expect(node.replica.self.incarnation).toBe(incarnation);
+    cluster.settle();
+    expect(node.hasSaid("receiving_files")).toBe(false);
+    expect(node.texts(later)).toHaveLength(laterCount);
     expectWhole(cluster, topics);
   },
 );

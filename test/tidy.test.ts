@@ -22,7 +22,10 @@ const LAYOUT =
 /** Constants allowed outside `tuning.ts`: limits of file and message formats, and I/O sizes. None triggers any work. */
 const FORMAT_LIMITS = [
   "broker/keys/counters.ts: COUNTER_BYTES_MAX",
-  "broker/keys/key-values.ts: EMPTY_NAMESPACE_BYTES",
+  "broker/keys/key-budget.ts: EMPTY_NAMESPACE_BYTES",
+  "broker/keys/namespaces.ts: FLOOR_BYTES",
+  "broker/keys/namespaces.ts: ID_MAX",
+  "broker/keys/namespaces.ts: REMOVED_BYTES",
   "broker/rocket/page.ts: MARK_BYTES",
   "log/backup/format.ts: BACKUP_PIECE_BYTES",
   "log/backup/format.ts: END_MARK_BYTES",

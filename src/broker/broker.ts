@@ -34,9 +34,10 @@ import { EncodedProducer } from "./kafka/produce-encoded.ts";
 import { Sequences } from "./kafka/sequences.ts";
 import { WantedTopics } from "./kafka/wanted-topics.ts";
 import { KeyShares } from "./key-shares.ts";
+import type { KeyBudget, KvLimits } from "./keys/key-budget.ts";
 import { KeyChanges } from "./keys/key-changes.ts";
 import { KeyReads } from "./keys/key-reads.ts";
-import { KeyValues, type KvLimits } from "./keys/key-values.ts";
+import { KeyValues } from "./keys/key-values.ts";
 import { membershipOf } from "./membership-view.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
@@ -388,6 +389,11 @@ export class Broker {
   /** Milliseconds until a key-value entry expires, by the log's clock, and at least 1; 0 when it never expires. */
   timeLeft(deadlineMs: number): number {
     return deadlineMs === 0 ? 0 : Math.max(1, deadlineMs - this.replica.time.now());
+  }
+
+  /** The use of the limits of the key-value store. */
+  get keyBudget(): KeyBudget {
+    return this.#keyValues.budget;
   }
 
   /** Reads the changes to a key-value namespace, from log index `from` on. See `KeyChanges`. */

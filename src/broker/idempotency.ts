@@ -2,7 +2,8 @@
 // flight. A repeated request waits for the outcome of the original request and gets the same answer. The keys of refused
 // requests are not stored.
 
-import { Fingerprint } from "../lib/checksum.ts";
+import { encodeText } from "../lib/bytes.ts";
+import { Fingerprint, hash32 } from "../lib/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Replica } from "../replica/mod.ts";
@@ -15,8 +16,25 @@ const REMEMBERED_BYTES = 48;
 const NAMESPACE_SCOPES = 0x80_00_00_00;
 /** Idempotency keys are unique within a scope, such as a topic. This is the id of the scope that all transactions share. */
 export const TRANSACTION_SCOPE = 0xff_ff_ff_ff;
-/** The scope id under which the idempotency keys of a key-value namespace are stored. */
-export const namespaceScope = (namespaceId: number): number => NAMESPACE_SCOPES + namespaceId;
+/** Half of the scopes of namespaces belong to ids, and half to names. */
+const SCOPES_OF_IDS = 0x40_00_00_00;
+
+/** An idempotency key as it is stored. */
+export interface ScopedKey {
+  readonly scope: number;
+  readonly key: Uint8Array;
+}
+
+/** The scope of a namespace's idempotency keys below `FEATURE.namespaceRemoval`. Higher ids come after that level, and have no keys. */
+export const namespaceScope = (namespaceId: number): number =>
+  NAMESPACE_SCOPES + (namespaceId < SCOPES_OF_IDS ? namespaceId : 0);
+
+/** An idempotency key that outlives the removal of its namespace. Names may share a scope, so the key begins with the name. */
+export function namedKey(namespace: string, key: Uint8Array): ScopedKey {
+  const name = encodeText(`${namespace}\0`);
+  const scope = NAMESPACE_SCOPES + SCOPES_OF_IDS + ((hash32(name, 0) >>> 0) % (SCOPES_OF_IDS - 1));
+  return { scope, key: Buffer.concat([name, key]) };
+}
 
 /** The scope id of the idempotency keys of a topic's batches. It lies between the ids of topics and those of namespaces. */
 export const batchScope = (topicId: number): number => NAMESPACE_SCOPES / 2 + topicId;
@@ -61,6 +79,13 @@ export class Idempotency {
     if (!this.#underWay.find(scope, key, found, partition)) return undefined;
     this.#foundIndex = found.timestampMs;
     return found;
+  }
+
+  /** Whether a scope has idempotency keys that have not expired, applied or in flight. */
+  hasKeys(scope: number): boolean {
+    const { state, appliedIndex, time } = this.#replica;
+    const expiredMs = time.now() - state.idempotencyTtlMs;
+    return state.keys.hasAfter(scope, expiredMs) || this.#underWay.hasAfter(scope, appliedIndex);
   }
 
   /** Whether the current request has the same fingerprint as the earlier request with the same idempotency key. */

@@ -23,6 +23,11 @@ export class Pending<Value> {
     return this.#values.get(key)?.value;
   }
 
+  /** The keys that have an unapplied change. */
+  keys(): Iterable<string> {
+    return this.#values.keys();
+  }
+
   /** Records the value that the unapplied log entry at `index` sets for a key. That entry must be the newest in the log. */
   set(key: string, value: Value, index: number, weight = 0): void {
     this.#values.set(key, { value, index });

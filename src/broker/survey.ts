@@ -146,6 +146,7 @@ export class Survey {
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
       reserveBytes,
       damagedFiles: healing.repairs.size,
+      hasTooManyKeys: this.broker.keyBudget.isOver,
       latencyMs: writes.latencyMs,
     };
   }

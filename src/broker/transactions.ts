@@ -2,7 +2,7 @@
 // unapplied log entries. Then writes all of its changes into one log entry, or none. An entry is synced, committed and
 // applied as a whole.
 
-import { decodeText, encodeText } from "../lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../lib/bytes.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { CHUNK_COMMAND_BYTES } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -116,7 +116,8 @@ export class Transactions {
     const steps = this.#steps(kv, nowMs);
     if (!steps.ok) return this.#refuse(waiter, steps.error.refusal, "kv", steps.error.at);
     const decided = { ...transaction, kv: steps.value };
-    const over = keyValues.overBudget(decided.kv);
+    // The limits apply to the result, which the last step of each key decides.
+    const over = keyValues.overBudget([...lastSteps(decided.kv).values()]);
     if (over !== undefined) return over;
     const bytes = this.#bytesOf(decided, placed.value);
     const tooLarge = replica.gate.sizeRefusal(bytes);
@@ -140,7 +141,7 @@ export class Transactions {
     const sums = new Map<string, number | undefined>();
     for (const [at, one] of kv.entries()) {
       if (one.by === undefined) continue;
-      const name = JSON.stringify([one.namespace, decodeText(one.key)]);
+      const name = nameOf(one);
       const looked = keyValues.look(one.namespace, one.key, nowMs);
       const step = keyValues.addition(one, one.by, looked, sums.get(name));
       if (!step.ok) return fail({ refusal: step.error, at });
@@ -351,6 +352,13 @@ export class Transactions {
     this.#keys.drop();
   }
 }
+
+/** Identifies a key by its bytes and its decoded namespace. */
+const nameOf = ({ namespace, key }: KvStep): string => `${namespace}\0${decodeLatin1(key)}`;
+
+/** Reduces the steps of a transaction to one for each key: the last. */
+const lastSteps = (steps: readonly KvStep[]): ReadonlyMap<string, KvStep> =>
+  new Map(steps.map((step) => [nameOf(step), step]));
 
 /**
  * Encodes a transaction's outcome for storage with its idempotency key. Omits names: a retry supplies them again.

@@ -4,13 +4,13 @@
 /** The broker's tunable thresholds: batch sizes, intervals and limits. */
 export interface BrokerTuning {
   // -- thresholds of the key-value store
-  /** Milliseconds between two scans for expired keys of the key-value store, and the most keys that one scan deletes. */
+  /** Milliseconds between two scans for expired keys of the key-value store, and the most keys that one scan deletes, or namespaces that it removes. */
   readonly expiryIntervalMs: number;
   readonly expiredPerLookMax: number;
-  /** Number of key-value tombstones that are always kept. Beyond that, at most one tombstone is kept per `tombstonesShare` live keys. */
+  /** Number of key-value tombstones that are always kept, and of empty namespaces. Beyond that, at most one tombstone is kept per `tombstonesShare` live keys. */
   readonly tombstonesMin: number;
   readonly tombstonesShare: number;
-  /** Tombstones may take 1 / `tombstoneBytesShare` of the key-value store's memory limit (`RF_KV_BYTES`). */
+  /** Tombstones and empty namespaces may take 1 / `tombstoneBytesShare` of the key-value store's memory limit (`RF_KV_BYTES`). */
   readonly tombstoneBytesShare: number;
   /** Maximum number of key-value namespaces whose tombstones are dropped in one expiry scan. */
   readonly floorsPerLookMax: number;

@@ -4,6 +4,7 @@ import { encodeText } from "../lib/bytes.ts";
 import { hash32 } from "../lib/checksum.ts";
 import { partitionKey } from "../log/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
+import { removedNamespacesIn } from "../model/removed-namespaces.ts";
 import { namespaceWaitKey, type Replica, topicRecordsKey } from "../replica/mod.ts";
 
 /**
@@ -37,7 +38,7 @@ export function waitForKeys(
   wake: () => void,
 ): () => void {
   const known = replica.kv.namespace(namespace);
-  const isThere = known !== undefined && known.changedIndex >= from;
+  const isThere = (known?.changedIndex ?? removedNamespacesIn(replica.state.keyed).index) >= from;
   return waitFor(replica, namespaceWaitKey(known?.id), from, isThere, wake);
 }
 

@@ -4,7 +4,8 @@
 import { decodeLatin1, encodeText, putU64, viewOf } from "../lib/bytes.ts";
 import type { PrintSum } from "../lib/checksum.ts";
 import { Moment } from "../lib/moment.ts";
-import type { KeyItem, KeyWalk, KvState, Namespace } from "./state.ts";
+import type { KeyItem, KeyWalk, Namespace } from "./namespace.ts";
+import type { KvState } from "./state.ts";
 
 const NO_KEY = new Uint8Array(0);
 /** The work limit of a hashing step is a number of keys. A large value counts as one more key per this many bytes. */
@@ -19,7 +20,9 @@ export class KvHash implements KeyWalk {
   readonly #sum: PrintSum;
   /** The highest key-value namespace id when the state hash was started. Newer namespaces are not hashed. */
   readonly #lastId: number;
-  #id = 1;
+  /** The namespaces when the hash was started, by id, and the position of the next one. One that is removed since has no keys. */
+  readonly #namespaces: readonly Namespace[];
+  #at = 0;
   /** By namespace id: the original `floor` (the `cas` up to which tombstones expired), if it has risen since hashing began. */
   readonly #floors = new Map<number, number>();
   readonly #moment = new Moment();
@@ -33,6 +36,7 @@ export class KvHash implements KeyWalk {
     this.#state = state;
     this.#sum = sum;
     this.#lastId = state.lastNamespaceId;
+    this.#namespaces = [...state.namespaces()].sort((one, other) => one.id - other.id);
     state.walks.add(this);
   }
 
@@ -44,11 +48,10 @@ export class KvHash implements KeyWalk {
   /** Hashes about `max` keys of the key-value store. Returns the unused part of `max`: 0 means that there may be more keys. */
   step(max: number): number {
     let left = max;
-    for (; this.#id <= this.#lastId; this.#id++) {
+    for (; this.#at < this.#namespaces.length; this.#at++) {
       if (left <= 0) return 0;
-      const id = this.#id;
-      const namespace = this.#state.byId(id);
-      if (namespace === undefined) continue;
+      const namespace = this.#namespaces[this.#at] as Namespace;
+      const { id } = namespace;
       for (const item of this.#state.items(namespace, this.#after, this.#after.length > 0)) {
         if (left <= 0) return 0;
         left -= 1 + Math.floor((item.value?.length ?? 0) / ITEM_SLOT_BYTES);

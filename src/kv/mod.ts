@@ -4,5 +4,6 @@
 // committed entry.
 
 export { KvHash } from "./hash.ts";
-export { isKvCommand, type KeyEntry, type KeyView, KvState, type Namespace } from "./state.ts";
+export type { KeyEntry, KeyView, Namespace } from "./namespace.ts";
+export { isKvCommand, KvState } from "./state.ts";
 export type { KvTuning } from "./tuning.ts";

@@ -18,6 +18,15 @@ import { OrderedAddresses } from "../lib/ordered-addresses.ts";
 import { SlotArena } from "../lib/slot-arena.ts";
 import { COMMAND, type CommandCursor, type ControlCommand } from "../model/command-codec.ts";
 import { KvReader } from "../model/kv-codec.ts";
+import {
+  type KeyEntry,
+  type KeyItem,
+  type KeyView,
+  type KeyWalk,
+  type Namespace,
+  NONE,
+  newNamespace,
+} from "./namespace.ts";
 import { KV_TUNING, type KvTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 32;
@@ -25,66 +34,6 @@ const FIXED_BYTES = 32;
 const DELETED = 0;
 const LIVE = 1;
 const EXPIRED = 2;
-/** The null pointer among the memory addresses of keys and tombstones. */
-const NONE = -1;
-
-/** A namespace of the key-value store: keys that are grouped under one name. */
-export interface Namespace {
-  readonly id: number;
-  readonly name: string;
-  readonly keys: OrderedAddresses;
-  /** Tombstones with a `cas` (version) up to this value have expired. The `cas` of a new key begins above it. */
-  floor: number;
-  /** Number of keys in the namespace that have a value, which excludes tombstones. */
-  live: number;
-  /** Number of the namespace's tombstones in memory, including expired ones that are not freed yet. */
-  tombstones: number;
-  /** Addresses of the oldest and the newest tombstone in the namespace's list; -1 if there are none. */
-  oldestTombstone: number;
-  newestTombstone: number;
-  /** Number of the namespace's oldest tombstones still to be checked for expiry: they existed when its tombstone expiry threshold last rose. */
-  unswept: number;
-  /** The highest `cas` version that any tombstone of the namespace ever had. */
-  tombstoneCasMax: number;
-  /** Index of the last log entry applied since startup that changed a key of this namespace. */
-  changedIndex: number;
-}
-
-/** The metadata of one key in the key-value store: version, expiry time and size. */
-export interface KeyView {
-  /** The key's version for compare-and-set. The next change of the key must have this value plus 1. */
-  cas: number;
-  isLive: boolean;
-  /** The time at which the key expires, in milliseconds; 0 if it never expires. */
-  deadlineMs: number;
-  /** Combined size in bytes of the key and its value; 0 if the key has no value. */
-  bytes: number;
-}
-
-/** A key of the key-value store with its value. The bytes are valid until the next command is applied. */
-export interface KeyEntry extends KeyView {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-}
-
-/** A key of the key-value store as it is held in memory: either with a value, or as a tombstone without one. */
-export type KeyItem =
-  | (KeyEntry & { readonly isLive: true })
-  | {
-      readonly isLive: false;
-      readonly key: Uint8Array;
-      readonly value: undefined;
-      readonly cas: number;
-      readonly deadlineMs: 0;
-    };
-
-/** A scan of the key-value store that must see all keys as they were when it began. The store notifies it before every change. */
-export interface KeyWalk {
-  /** Called before a key changes. @param item The key's state before the change; undefined if the key is new. */
-  beforeChange(namespaceId: number, key: Uint8Array, item: KeyItem | undefined): void;
-  /** Called before a namespace's `floor` rises, which expires the tombstones up to that `cas`. */
-  beforeFloor(namespace: Namespace): void;
-}
 
 /** The empty key, which sorts before all other keys of the key-value store. */
 const NO_KEY = new Uint8Array(0);
@@ -103,8 +52,7 @@ export class KvState {
   readonly #reader = new KvReader();
   /** Last log index included in the snapshot loaded from disk. For keys changed up to that index, the exact index of the change is unknown. */
   foldedIndex = 0;
-  /** Number of key-value namespaces with at least one key that has a value. */
-  occupiedCount = 0;
+  readonly #empty = new Set<Namespace>();
   /** Number of keys with a value, in all namespaces. */
   liveCount = 0;
   /** Total bytes of keys and values, in all namespaces. */
@@ -145,6 +93,16 @@ export class KvState {
   /** Number of namespaces in the key-value store. */
   get namespaceCount(): number {
     return this.#byId.size;
+  }
+
+  /** The namespaces without a key that has a value. The one that has been empty longest comes first. */
+  get empty(): ReadonlySet<Namespace> {
+    return this.#empty;
+  }
+
+  /** Number of namespaces with at least one key that has a value. */
+  get occupiedCount(): number {
+    return this.#byId.size - this.#empty.size;
   }
 
   /** Number of keys in the key-value store that have an expiry time. */
@@ -276,6 +234,10 @@ export class KvState {
   /** Loads one key-value item from a full or an incremental state snapshot. */
   fold(item: CommandCursor): void {
     const reader = this.#reader;
+    // In a delta, the removal of a namespace comes before the last changes of its keys and of its floor.
+    const isOfNamespace = item.kind !== COMMAND.namespaceCreated;
+    if (isOfNamespace && item.topicId <= this.lastNamespaceId && !this.#byId.has(item.topicId))
+      return;
     if (!reader.read(item)) {
       this.#control(item, 0);
       return;
@@ -290,7 +252,9 @@ export class KvState {
   #control(command: CommandCursor, index: number): Namespace {
     const control: ControlCommand | undefined = command.control();
     assert(control !== undefined, `Command kind ${command.kind} must be known`);
-    if (control.kind === "namespaceCreated") return this.#create(control.namespaceId, control.name);
+    if (control.kind === "namespaceCreated")
+      return this.#create(control.namespaceId, control.name, index);
+    if (control.kind === "namespaceRemoved") return this.#remove(control.namespaceId, control.name);
     assert(
       control.kind === "namespaceFloor",
       `The command ${control.kind} does not belong to the key-value store`,
@@ -307,34 +271,45 @@ export class KvState {
     return namespace;
   }
 
-  #create(id: number, name: string): Namespace {
+  #create(id: number, name: string, index: number): Namespace {
     const known = this.#byId.get(id);
     // The namespace may exist already: a full state snapshot and the incremental snapshot after it may both contain its creation.
     if (known !== undefined) return known;
     assert(!this.#byName.has(name), `Namespace ${name} must be created only once`);
-    const namespace: Namespace = {
-      id,
-      name,
-      keys: new OrderedAddresses(this.#tuning.blockAddressesMax, this.#order),
-      floor: 0,
-      live: 0,
-      tombstones: 0,
-      oldestTombstone: NONE,
-      newestTombstone: NONE,
-      unswept: 0,
-      tombstoneCasMax: 0,
-      changedIndex: 0,
-    };
+    const keys = new OrderedAddresses(this.#tuning.blockAddressesMax, this.#order);
+    const namespace = newNamespace(id, name, keys, index);
+    this.#empty.add(namespace);
     this.#byId.set(id, namespace);
     this.lastNamespaceId = Math.max(this.lastNamespaceId, id);
     this.#byName.set(name, namespace);
     return namespace;
   }
 
+  /** Removes a namespace. In saved state it may not exist yet, or have keys whose deletions come later in the same file. */
+  #remove(id: number, name: string): Namespace {
+    this.lastNamespaceId = Math.max(this.lastNamespaceId, id);
+    const namespace = this.#byId.get(id);
+    if (namespace === undefined)
+      return newNamespace(id, name, new OrderedAddresses(2, this.#order), 0);
+    for (const walk of this.walks) walk.beforeFloor(namespace);
+    for (const address of [...namespace.keys.all()]) {
+      this.#detach(namespace, address);
+      this.#free(namespace, address);
+    }
+    this.#byId.delete(id);
+    this.#byName.delete(namespace.name);
+    this.#empty.delete(namespace);
+    this.#sweeping.delete(namespace);
+    return namespace;
+  }
+
   /** Applies a put or a deletion to one key. @param known Memory address of the stored key; -1 if the key is new. */
   #change(namespace: Namespace, reader: KvReader, known: number): void {
+    const wasEmpty = namespace.live === 0;
     this.#put(namespace, reader, known);
-    if (this.#sweeping.size > 0) this.sweep(this.#tuning.sweptPerChange);
+    if (namespace.live === 0) this.#empty.add(namespace);
+    else if (wasEmpty) this.#empty.delete(namespace);
+    if (this.#sweeping.size > 0) this.#sweep(this.#tuning.sweptPerChange);
     this.#compact(this.#tuning.movedPerChange);
   }
 
@@ -375,7 +350,6 @@ export class KvState {
     }
     view.setFloat64(at + 16, reader.deadlineMs, true);
     view.setUint32(at + 24, valueBytes, true);
-    if (namespace.live === 0) this.occupiedCount += 1;
     namespace.live += 1;
     this.liveCount += 1;
     this.liveBytes += keyBytes + valueBytes;
@@ -394,7 +368,6 @@ export class KvState {
       return;
     }
     namespace.live -= 1;
-    if (namespace.live === 0) this.occupiedCount -= 1;
     this.liveCount -= 1;
     this.liveBytes -= view.getUint16(at + 4, true) + view.getUint32(at + 24, true);
     if (view.getFloat64(at + 16, true) > 0) this.#deadlines.remove(view.getUint32(at + 28, true));
@@ -442,8 +415,13 @@ export class KvState {
     }
   }
 
-  /** Frees the memory of expired tombstones. Checks at most `max` tombstones. */
+  /** Frees the memory of expired tombstones and of sparse pages. Checks at most `max` tombstones, and moves at most `max` keys. */
   sweep(max: number): void {
+    this.#sweep(max);
+    this.#compact(max);
+  }
+
+  #sweep(max: number): void {
     let left = max;
     for (const namespace of this.#sweeping) {
       for (; namespace.unswept > 0; left--) {
@@ -466,12 +444,15 @@ export class KvState {
     this.#unearth(namespace, address);
     // A tombstone that has not expired yet moves to the end of its namespace's tombstone list.
     if (cas > namespace.floor) this.#bury(namespace, address, cas, keyBytes);
-    else {
-      this.#findSlot(namespace, address);
-      if (this.walks.size > 0) this.#notifyScans(namespace, this.#item(address).key, address);
-      namespace.keys.remove(address);
-      this.#arena.release(address);
-    }
+    else this.#free(namespace, address);
+  }
+
+  /** Frees the slot of a key that is detached. */
+  #free(namespace: Namespace, address: number): void {
+    this.#findSlot(namespace, address);
+    if (this.walks.size > 0) this.#notifyScans(namespace, this.#item(address).key, address);
+    namespace.keys.remove(address);
+    this.#arena.release(address);
   }
 
   // -- compaction of memory pages, and key lookup
@@ -582,4 +563,4 @@ export class KvState {
 
 /** Whether a kind of log command belongs to the key-value store: it changes a key or a namespace. */
 export const isKvCommand = (kind: number): boolean =>
-  kind >= COMMAND.namespaceCreated && kind <= COMMAND.kvDeleted;
+  kind >= COMMAND.namespaceCreated && kind <= COMMAND.namespaceRemoved;

@@ -13,6 +13,7 @@ export const EXIT_CODES = {
   log_corrupt: 3,
   broken_invariant: 4,
   disk_full: 5,
+  // Reserved: versions up to 0.3.0 exit with it.
   state_over_budget: 6,
   insecure_cluster: 7,
   data_locked: 8,

@@ -40,6 +40,8 @@ export const COMMAND = {
   /** Sets a key to a value. `kv-codec.ts` decodes this command and `kvDeleted`. */
   kvPut: 12,
   kvDeleted: 13,
+  /** Removes a namespace that has no keys, with its tombstones. Needs feature level 4. */
+  namespaceRemoved: 14,
   /** Describes a batch of records of one partition. The records themselves are in the data section of the log entry. */
   chunk: 16,
   /** Stores an idempotency key with the outcome of its request. */
@@ -135,6 +137,7 @@ export type ControlCommand =
       readonly reservedEnd: number;
     }
   | { readonly kind: "namespaceCreated"; readonly namespaceId: number; readonly name: string }
+  | { readonly kind: "namespaceRemoved"; readonly namespaceId: number; readonly name: string }
   | { readonly kind: "namespaceFloor"; readonly namespaceId: number; readonly floor: number }
   | { readonly kind: "featureLevel"; readonly level: number }
   | {
@@ -198,6 +201,7 @@ export function putCommand(writer: ByteWriter, command: ControlCommand): void {
       writer.raw(encodeText(JSON.stringify(command.membership)));
       break;
     case "namespaceCreated":
+    case "namespaceRemoved":
       writer.u32(command.namespaceId).raw(encodeText(command.name));
       break;
     case "namespaceFloor":
@@ -476,9 +480,12 @@ export class CommandCursor {
         const { topicId, partition } = this;
         return { kind: "rocketReserved", topicId, partition, reservedEnd: getU64(view, at + 8) };
       }
-      case COMMAND.namespaceCreated: {
+      case COMMAND.namespaceCreated:
+      case COMMAND.namespaceRemoved: {
+        const kind =
+          this.kind === COMMAND.namespaceCreated ? "namespaceCreated" : "namespaceRemoved";
         const name = decodeText(this.bytes.subarray(at + 4, this.bodyEnd));
-        return { kind: "namespaceCreated", namespaceId: this.topicId, name };
+        return { kind, namespaceId: this.topicId, name };
       }
       case COMMAND.namespaceFloor:
         return {
@@ -557,6 +564,7 @@ function bodyBytesMin(kind: number): number {
     case COMMAND.configured:
       return 2;
     case COMMAND.namespaceCreated:
+    case COMMAND.namespaceRemoved:
       return 5;
     case COMMAND.namespaceFloor:
       return 16;

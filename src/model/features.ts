@@ -28,6 +28,8 @@ export const FEATURE = {
   packs: 3,
   /** Feature: archives can have holes, partitions have marks (`compaction-marks.ts`), and members answer `askClean`. */
   keyCompaction: 3,
+  /** Feature: empty namespaces are removed (`namespaceRemoved`), and idempotency keys of changes of keys name their namespace. */
+  namespaceRemoval: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -25,6 +25,8 @@ export const KEYED_TABLE = {
   compactionMarks: 8,
   /** The producer and the last transaction of a transactional id of Kafka (`transactional-id.ts`). */
   transactionState: 9,
+  /** What remains of the removed namespaces of keys (`removed-namespaces.ts`). */
+  namespacesRemoved: 10,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -140,7 +140,14 @@ export class Monitor {
   #report(survey: Survey, wallMs: number): void {
     const atMs = this.#nowMs;
     this.#reportedMs = atMs;
-    const { nodeId: node, isLeading, freeBytes, reserveBytes, damagedFiles } = survey.own;
+    const {
+      nodeId: node,
+      isLeading,
+      freeBytes,
+      reserveBytes,
+      damagedFiles,
+      hasTooManyKeys,
+    } = survey.own;
     const {
       writes = 0,
       reads = 0,
@@ -169,7 +176,14 @@ export class Monitor {
       readsPerSecond: reads,
       rates: this.#ownRates(),
       problems: [
-        ...problemsOfNode({ ...resources, node, wallMs, reserveBytes, damagedFiles }),
+        ...problemsOfNode({
+          ...resources,
+          node,
+          wallMs,
+          reserveBytes,
+          damagedFiles,
+          hasTooManyKeys,
+        }),
         ...(bucket ? problemsOfBucket(node, bucket) : []),
       ],
       cluster: isLeading ? this.#ownView : undefined,

@@ -14,6 +14,7 @@ export const KINDS = {
   disk_full: ["critical", "operating/space#a-full-disk"],
   disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
   memory_short: ["warning", "operating/deploy#memory"],
+  keys_over_budget: ["warning", "concepts/keys#limits"],
   records_damaged: ["critical", "operating/recovery#the-log-is-damaged"],
   certificate_expired: ["critical", "operating/secrets#renew-expired-certificates"],
   certificate_expiring: ["warning", "operating/secrets#renew-certificates"],
@@ -59,6 +60,8 @@ export interface NodeFacts extends Resources {
   readonly wallMs: number;
   readonly reserveBytes: number;
   readonly damagedFiles: number;
+  /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
+  readonly hasTooManyKeys?: boolean;
 }
 
 const DAY_MS = 86_400_000;
@@ -82,6 +85,12 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
     const used = `${size(memoryBytes)} of its ${size(memoryBytesMax)}`;
     yield problem("memory_short", { node }, `Node ${node} uses ${used} of memory.`);
   }
+  if (facts.hasTooManyKeys === true)
+    yield problem(
+      "keys_over_budget",
+      { node },
+      `Node ${node} holds more keys than its RF_KV_BYTES or RF_SHARED_ENTRIES allows.`,
+    );
   if (facts.damagedFiles > 0) {
     const files = counted(facts.damagedFiles, "file");
     yield problem("records_damaged", { node }, `Node ${node} has damaged records in ${files}.`);

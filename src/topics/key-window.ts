@@ -40,8 +40,8 @@ export class KeyWindow {
   #head = 0;
   #tail = 0;
   readonly #table = new AddressTable();
-  /** Number of idempotency keys per scope. A scope is usually a topic. */
-  readonly #scopes = new Map<number, number>();
+  /** Number of idempotency keys per scope, and their highest tag. A scope is usually a topic. */
+  readonly #scopes = new Map<number, { size: number; tagMax: number }>();
   /** Number of idempotency keys that were ever evicted from the window. */
   #dropped = 0;
 
@@ -61,7 +61,12 @@ export class KeyWindow {
 
   /** Number of idempotency keys of a topic. */
   sizeOf(topicId: number): number {
-    return this.#scopes.get(topicId) ?? 0;
+    return this.#scopes.get(topicId)?.size ?? 0;
+  }
+
+  /** Whether a scope may have an idempotency key whose tag is above `tag`. */
+  hasAfter(scope: number, tag: number): boolean {
+    return (this.#scopes.get(scope)?.tagMax ?? tag) > tag;
   }
 
   /** Bytes of memory that the idempotency keys take, including free space. */
@@ -149,7 +154,10 @@ export class KeyWindow {
     bytes.set(key, at + FIXED_BYTES);
     bytes.set(detail, at + FIXED_BYTES + key.length);
     this.#table.insert(hash, address);
-    this.#scopes.set(outcome.topicId, this.sizeOf(outcome.topicId) + 1);
+    const scope = this.#scopes.get(outcome.topicId) ?? { size: 0, tagMax: 0 };
+    if (scope.size === 0) this.#scopes.set(outcome.topicId, scope);
+    scope.size += 1;
+    scope.tagMax = Math.max(scope.tagMax, outcome.timestampMs);
   }
 
   /** Size in bytes of the slot at `at`, which holds one idempotency key with its outcome. */
@@ -235,8 +243,8 @@ export class KeyWindow {
     this.#table.remove(page.view.getUint32(at, true), this.#head);
     this.#dropped += 1;
     const topicId = page.view.getUint32(at + 8, true);
-    const left = this.sizeOf(topicId) - 1;
-    if (left > 0) this.#scopes.set(topicId, left);
+    const scope = this.#scopes.get(topicId);
+    if (scope !== undefined && scope.size > 1) scope.size -= 1;
     else this.#scopes.delete(topicId);
     this.#head += align8(this.#size(page.view, at));
     if (this.#at(this.#head) >= page.end || this.#at(this.#head) === 0) {

@@ -372,6 +372,7 @@ export class TopicsState {
         return undefined;
       case "configured":
       case "namespaceCreated":
+      case "namespaceRemoved":
       case "namespaceFloor":
         // These commands do not concern topics: `replica/` handles the cluster membership, and `kv/` the key-value store.
         return undefined;

@@ -23,6 +23,11 @@ export class ChangeRanges {
       this.#bounds.set(namespaceId, joinClosest(bounds));
   }
 
+  /** Drops the ranges of a namespace that was removed. */
+  forget(namespaceId: number): void {
+    this.#bounds.delete(namespaceId);
+  }
+
   /** The next range of entries, from the index `from` on, that may have changed a namespace; undefined if there is none. */
   next(namespaceId: number, from: number): readonly [first: number, last: number] | undefined {
     if (from < this.#knownFrom) return [from, this.#knownFrom - 1];

@@ -1,18 +1,15 @@
 // Reads the changes to a key-value namespace from the log, entry by entry, so that a client can resume at a log index
 // without missing a change. Entries that are known not to change the namespace are not read.
 
-import { viewOf } from "../../lib/bytes.ts";
-import {
-  ENTRY_HEADER_BYTES,
-  type EntrySpan,
-  newEntryHeader,
-  readEntryHeader,
-} from "../../log/mod.ts";
-import { CommandCursor } from "../../model/command-codec.ts";
+import type { EntrySpan } from "../../log/mod.ts";
+import { COMMAND, type CommandCursor } from "../../model/command-codec.ts";
 import { KvReader } from "../../model/kv-codec.ts";
+import { removedNamespacesIn } from "../../model/removed-namespaces.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { ChangeRanges } from "./change-ranges.ts";
+import { type FormerId, FormerIds, REMOVALS } from "./former-ids.ts";
+import { forEachCommand } from "./span-commands.ts";
 
 /** One change to one key of the key-value store, as read from the log. */
 export interface KeyChange {
@@ -40,24 +37,52 @@ export interface KeyChangesFound {
 export class KeyChanges {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
-  readonly #header = newEntryHeader();
-  readonly #commands = new CommandCursor();
   readonly #reader = new KvReader();
   readonly #ranges: ChangeRanges;
+  readonly #formerIds: FormerIds;
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#tuning = tuning;
     this.#ranges = new ChangeRanges(replica.appliedIndex + 1, tuning.changeRangesMax);
+    this.#formerIds = new FormerIds(replica, this.#ranges, tuning);
   }
 
-  /** Notes that the log entry at `index` has changed a namespace. */
+  /** Notes that the log entry at `index` has changed or removed a namespace. */
   note(namespaceId: number, index: number): void {
-    this.#ranges.add(namespaceId, index);
+    const isRemoved = this.#replica.kv.byId(namespaceId) === undefined;
+    if (isRemoved) this.#ranges.forget(namespaceId);
+    this.#ranges.add(isRemoved ? REMOVALS : namespaceId, index);
   }
 
   /** Returns a page of the applied key changes from log index `from` on, and the index at which to continue. */
   read(namespace: string, from: number): KeyChangesFound | Promise<KeyChangesFound> {
+    const until = this.#removedUntil(namespace);
+    if (until === 0 || until < from) return this.#readPresent(namespace, from);
+    const go = (id: FormerId): KeyChangesFound | Promise<KeyChangesFound> => {
+      const { firstIndex } = this.#replica.log;
+      // The namespace may have been removed during the search.
+      if (id === "none" && this.#removedUntil(namespace) > until) return this.read(namespace, from);
+      if (id === "none") return this.#readPresent(namespace, from);
+      if (id === "gone" || from < firstIndex) return { changes: [], nextIndex: from, firstIndex };
+      return this.#page(namespace, id, [from, until], from);
+    };
+    const former = this.#formerIds.find(namespace, Math.max(from, 1), until);
+    return former instanceof Promise ? former.then(go) : go(former);
+  }
+
+  /** The last index at which the log may have removed a namespace of this name. */
+  #removedUntil(namespace: string): number {
+    const { kv, state } = this.#replica;
+    const { index } = removedNamespacesIn(state.keyed);
+    return Math.min(
+      index,
+      Math.max(kv.namespace(namespace)?.createdIndex ?? index, kv.foldedIndex),
+    );
+  }
+
+  /** Like `read`, if no namespace of this name was removed from `from` on. */
+  #readPresent(namespace: string, from: number): KeyChangesFound | Promise<KeyChangesFound> {
     const { appliedIndex, kv, log } = this.#replica;
     const { firstIndex } = log;
     const found = kv.namespace(namespace);
@@ -71,9 +96,21 @@ export class KeyChanges {
     const [first, last] = range;
     if (first < firstIndex) return { changes: [], nextIndex: from, firstIndex };
     const until = Math.min(last, changedIndex, appliedIndex);
+    return this.#page(namespace, found.id, [first, until], from);
+  }
+
+  /** Reads one page of a range of entries. @param id The id that the namespace has where the range begins. */
+  #page(
+    namespace: string,
+    id: number,
+    [first, until]: readonly [number, number],
+    from: number,
+  ): KeyChangesFound | Promise<KeyChangesFound> {
+    const { log } = this.#replica;
+    const { firstIndex } = log;
     const span = log.entries.read(first, until, this.#tuning.keyChangesBytes);
     const done = (entries: EntrySpan): KeyChangesFound => {
-      const changes = this.#changesIn(entries, found.id);
+      const changes = this.#changesIn(entries, namespace, id);
       log.entries.release(entries);
       // If the log was truncated during the read, the position does not move back: the next call reads from the same index again.
       return { changes, nextIndex: Math.max(from, entries.lastIndex + 1), firstIndex };
@@ -81,20 +118,16 @@ export class KeyChanges {
     return span instanceof Promise ? span.then(done) : done(span);
   }
 
-  #changesIn(span: EntrySpan, namespaceId: number): readonly KeyChange[] {
+  #changesIn(span: EntrySpan, namespace: string, firstId: number): readonly KeyChange[] {
     const changes: KeyChange[] = [];
-    const header = this.#header;
-    for (const { bytes, start, end } of span.slices) {
-      const view = viewOf(bytes);
-      for (let at = start; at < end && readEntryHeader(view, at, header); at += header.bytes) {
-        const from = at + ENTRY_HEADER_BYTES + header.dataBytes;
-        const commands = this.#commands.reset(bytes, view, from, from + header.commandBytes);
-        while (commands.next()) {
-          const change = this.#changeIn(commands, namespaceId, header.index);
-          if (change !== undefined) changes.push(change);
-        }
-      }
-    }
+    let id = firstId;
+    forEachCommand(span, (item, index) => {
+      const command = item.kind === COMMAND.namespaceCreated ? item.control() : undefined;
+      if (command?.kind === "namespaceCreated" && command.name === namespace)
+        id = command.namespaceId;
+      const change = this.#changeIn(item, id, index);
+      if (change !== undefined) changes.push(change);
+    });
     return changes;
   }
 

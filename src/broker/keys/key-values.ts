@@ -5,8 +5,8 @@
 import type { KeyView, Namespace } from "../../kv/mod.ts";
 import { decodeLatin1, decodeText, encodeText } from "../../lib/bytes.ts";
 import { type Result, succeed } from "../../lib/result.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
+import { FEATURE } from "../../model/features.ts";
 import type { KvWrite } from "../../model/kv.ts";
 import {
   KV_DELETED_COMMAND_BYTES,
@@ -15,26 +15,24 @@ import {
   putKvPut,
 } from "../../model/kv-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { Idempotency, namespaceScope, rememberedBytes } from "../idempotency.ts";
+import {
+  Idempotency,
+  namedKey,
+  namespaceScope,
+  rememberedBytes,
+  type ScopedKey,
+} from "../idempotency.ts";
 import { Pending } from "../pending.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { counterIn, sumOf } from "./counters.ts";
+import {
+  EMPTY_NAMESPACE_BYTES,
+  KEY_OVERHEAD_BYTES,
+  KeyBudget,
+  type KvLimits,
+} from "./key-budget.ts";
+import { creationBytes, Namespaces } from "./namespaces.ts";
 
-/** Size limits of a node's key-value store. */
-export interface KvLimits {
-  /** Maximum number of live keys in the key-value store; tombstones do not count. */
-  readonly keysMax: number;
-  /** Maximum bytes of keys and values in the key-value store, including a fixed overhead per key. */
-  readonly bytesMax: number;
-  readonly namespacesMax: number;
-}
-
-/** Bytes that a key counts towards the size limit of the key-value store, besides its name and its value. */
-const KEY_OVERHEAD_BYTES = 48;
-/** Bytes that an empty namespace, including its name, counts towards the size limit of the key-value store. */
-const EMPTY_NAMESPACE_BYTES = 512;
-/** Bytes of the `namespaceCreated` log command before the namespace's name. */
-const NAMESPACE_FIXED_BYTES = 4;
 const NO_DETAIL = new Uint8Array(0);
 
 /** A put or deletion of one key in the key-value store. */
@@ -66,24 +64,22 @@ interface Looked {
 
 /** Validates key-value puts and deletions on the leader, and adds them to the log. */
 export class KeyValues {
+  readonly budget: KeyBudget;
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
-  readonly #limits: KvLimits;
   readonly #keys: Idempotency;
   /** Unapplied key-value changes, by namespace and key. `weight` counts the keys that they create. */
   readonly #pending = new Pending<PendingKey>();
-  /** Ids of key-value namespaces whose creation is not applied yet, by name. */
-  readonly #namespaces = new Pending<number>();
+  readonly #namespaces: Namespaces;
   /** Sums the bytes that unapplied puts will add to the key-value store. */
   readonly #bytes = new Pending<undefined>();
-  /** By namespace: unapplied raises of the lowest version (`cas`) from which new keys continue counting. */
-  readonly #floors = new Pending<number>();
   #lastLookMs = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, limits: KvLimits, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#tuning = tuning;
-    this.#limits = limits;
+    this.#namespaces = new Namespaces(replica);
+    this.budget = new KeyBudget(replica, limits, tuning, this.#namespaces);
     this.#keys = new Idempotency(replica);
   }
 
@@ -95,14 +91,8 @@ export class KeyValues {
     this.trim();
     if (request.isRenewal === true) return this.#renew(waiter, request);
     const { idempotencyKey, key, value, expectedCas, addition } = request;
-    const namespaceId = this.#idOf(request.namespace);
-    if (idempotencyKey !== undefined) {
-      this.#print(request);
-      const scope = namespaceScope(namespaceId ?? 0);
-      const note = addition && ((sum: Uint8Array) => addition.note(Number(decodeText(sum))));
-      if (namespaceId !== undefined && this.#keys.isKnown(waiter, scope, idempotencyKey, note))
-        return undefined;
-    }
+    if (idempotencyKey !== undefined && this.#isRepeat(waiter, request, idempotencyKey))
+      return undefined;
     const full = value !== undefined ? replica.gate.diskRefusal : undefined;
     if (full !== undefined) return full;
     const looked = this.look(request.namespace, key);
@@ -118,6 +108,24 @@ export class KeyValues {
     if (step.ok) return this.#change(waiter, request, step.value, looked);
     this.#keys.refuseLater(waiter, step.error);
     return undefined;
+  }
+
+  /** Whether the request's idempotency key was used before, under the namespace's id or its name. If so, answers the request. */
+  #isRepeat(waiter: number, request: KvWrite, idempotencyKey: Uint8Array): boolean {
+    const { namespace, addition } = request;
+    this.#print(request);
+    const note = addition && ((sum: Uint8Array) => addition.note(Number(decodeText(sum))));
+    const id = this.#idOf(namespace);
+    if (id !== undefined && this.#keys.isKnown(waiter, namespaceScope(id), idempotencyKey, note))
+      return true;
+    const named = this.#named(namespace, idempotencyKey);
+    return named !== undefined && this.#keys.isKnown(waiter, named.scope, named.key, note);
+  }
+
+  /** An idempotency key under the name of its namespace; undefined at a feature level that stores it under the id. */
+  #named(namespace: string, key: Uint8Array | undefined): ScopedKey | undefined {
+    const isNamed = this.#replica.state.featureLevel >= FEATURE.namespaceRemoval;
+    return isNamed && key !== undefined ? namedKey(namespace, key) : undefined;
   }
 
   /** Logs the put or deletion that a request leads to, once its conditions hold. */
@@ -137,18 +145,24 @@ export class KeyValues {
       this.#nothingThere(waiter);
       return undefined;
     }
+    const named = this.#named(step.namespace, idempotencyKey);
+    // Below the level of named idempotency keys, even a deletion of nothing creates the namespace, for its id.
+    const isLeftEmpty =
+      !isChange && named === undefined && this.#idOf(step.namespace) === undefined;
+    const emptyBytes = (this.#namespaces.createdCount + 1) * EMPTY_NAMESPACE_BYTES;
     const detail = (addition && step.value) ?? NO_DETAIL;
-    const bytes = this.bytesOf(step) + rememberedBytes(idempotencyKey) + detail.length;
-    const tooLarge = this.sizeRefusal(bytes);
+    const bytes =
+      this.bytesOf(step) + rememberedBytes(named?.key ?? idempotencyKey) + detail.length;
+    const tooLarge = this.sizeRefusal(bytes) ?? this.#bytesRefusal(isLeftEmpty ? emptyBytes : 0);
     if (tooLarge !== undefined) return tooLarge;
     replica.batcher.open(bytes);
     const cas = isChange ? this.add(step, isExpired) : 0;
     if (step.added !== undefined) addition?.note(step.added.sum);
     const count = isChange ? 1 : 0;
     if (idempotencyKey !== undefined) {
-      const scope = namespaceScope(this.#ensure(request.namespace));
+      const scope = named?.scope ?? namespaceScope(this.#namespaces.ensure(request.namespace));
       const done = { partition: 0, count, firstOffset: cas, detail };
-      this.#keys.remember(scope, idempotencyKey, done);
+      this.#keys.remember(scope, named?.key ?? idempotencyKey, done);
     }
     const duplicate = idempotencyKey === undefined ? -1 : 0;
     replica.concerns.add(request.ack, waiter, cas, count, 0, duplicate);
@@ -250,8 +264,7 @@ export class KeyValues {
    * entries. It also applies to keys that unapplied entries delete, because it takes effect before their next change.
    */
   floorOf(namespace: string): number {
-    const applied = this.#replica.kv.namespace(namespace)?.floor ?? 0;
-    return Math.max(applied, this.#floors.get(namespace) ?? 0);
+    return this.#namespaces.floorOf(namespace);
   }
 
   /**
@@ -274,17 +287,19 @@ export class KeyValues {
    * Returns a refusal when the given puts and deletions together would exceed a limit of the key-value store; otherwise
    * undefined. Writes in flight count as if they were applied. Deletions in flight free their space only once they are
    * applied.
+   * @param steps At most one for each key.
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
     const { kv } = this.#replica;
-    const { keysMax, bytesMax, namespacesMax } = this.#limits;
+    const { keysMax, namespacesMax } = this.budget.limits;
     const puts = steps.filter(({ value }) => value !== undefined);
     // An empty key-value namespace does not count towards the namespace limit. Only its name remains, and counts towards the byte limit.
     const fresh = new Set(puts.map(({ namespace }) => namespace));
     for (const name of fresh)
-      if ((kv.namespace(name)?.live ?? 0) > 0 || this.#namespaces.get(name) !== undefined)
-        fresh.delete(name);
-    const occupied = kv.occupiedCount + this.#namespaces.size;
+      if ((kv.namespace(name)?.live ?? 0) > 0 || this.#namespaces.isNew(name)) fresh.delete(name);
+    const occupied = kv.occupiedCount + this.#namespaces.createdCount;
+    if (fresh.size > 0 && fresh.size > this.#namespaces.idsLeft)
+      return refuse("limit_exceeded", "Cannot create another namespace: all ids have been used");
     if (fresh.size > 0 && occupied + fresh.size > namespacesMax)
       return refuse(
         "limit_exceeded",
@@ -301,12 +316,14 @@ export class KeyValues {
         `Cannot store another key: the limit is ${keysMax} (RF_SHARED_ENTRIES)`,
         { limit: keysMax },
       );
-    const bytes = steps.reduce((sum, step) => sum + this.#growth(step), 0);
-    const empty = kv.namespaceCount - kv.occupiedCount;
-    const held = kv.liveBytes + kv.tombstoneBytes + empty * EMPTY_NAMESPACE_BYTES;
-    const overhead = (kv.liveCount + kv.tombstoneCount) * KEY_OVERHEAD_BYTES;
-    const present = held + overhead + this.#bytes.weight;
-    if (bytes <= 0 || present + bytes <= bytesMax) return undefined;
+    return this.#bytesRefusal(steps.reduce((sum, step) => sum + this.#growth(step), 0));
+  }
+
+  /** Returns a refusal if the key-value store has no room to grow by `bytes`. */
+  #bytesRefusal(bytes: number): Refusal | undefined {
+    const { bytesMax } = this.budget.limits;
+    if (bytes <= 0 || this.budget.countedBytes + this.#bytes.weight + bytes <= bytesMax)
+      return undefined;
     return refuse(
       "overloaded",
       `Cannot store ${bytes} more bytes of keys and values: the limit is ${bytesMax} (RF_KV_BYTES)`,
@@ -328,17 +345,13 @@ export class KeyValues {
     return after - before;
   }
 
-  get #namespaceCount(): number {
-    return this.#replica.kv.namespaceCount + this.#namespaces.size;
-  }
-
   #idOf(namespace: string): number | undefined {
-    return this.#replica.kv.namespace(namespace)?.id ?? this.#namespaces.get(namespace);
+    return this.#namespaces.idOf(namespace);
   }
 
   /** Upper bound of the bytes that a key-value put or deletion takes in a log entry. */
   bytesOf({ namespace, key, value }: KvStep): number {
-    const made = COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + Buffer.byteLength(namespace);
+    const made = creationBytes(namespace);
     // Include the size of a deletion: a put to an expired key is preceded in the log by the deletion of that key.
     const deleted = KV_DELETED_COMMAND_BYTES + key.length;
     return made + deleted + KV_PUT_COMMAND_BYTES + key.length + (value?.length ?? 0);
@@ -359,7 +372,7 @@ export class KeyValues {
   add(step: KvStep, isExpired: boolean): number {
     const { batcher, openIndex } = this.#replica.writes;
     const { key, value, ttlMs } = step;
-    const namespaceId = this.#ensure(step.namespace);
+    const namespaceId = this.#namespaces.ensure(step.namespace);
     const before = this.#view(step.namespace, key);
     let { cas } = before;
     if (isExpired) {
@@ -382,19 +395,6 @@ export class KeyValues {
     this.#pending.set(pendingName(namespaceId, key), after, openIndex, isNew ? 1 : 0);
     if (growth > 0) this.#bytes.set("", undefined, openIndex, growth);
     return cas + 1;
-  }
-
-  /** Returns the id of a key-value namespace. A missing namespace is created in the log entry being built. */
-  #ensure(name: string): number {
-    const known = this.#idOf(name);
-    if (known !== undefined) return known;
-    const namespaceId = this.#namespaceCount + 1;
-    const { batcher, openIndex } = this.#replica.writes;
-    batcher.addCommand((writer) =>
-      putCommand(writer, { kind: "namespaceCreated", namespaceId, name }),
-    );
-    this.#namespaces.set(name, namespaceId, openIndex);
-    return namespaceId;
   }
 
   /**
@@ -423,11 +423,12 @@ export class KeyValues {
     this.#replica.writes.wantSubmit();
   }
 
-  /** On the leader, deletes expired keys of the key-value store, and drops tombstones when there are too many. */
+  /** On the leader, deletes expired keys of the key-value store, and removes tombstones and empty namespaces when there are too many. */
   tick(): void {
     const replica = this.#replica;
     const { expiredPerLookMax, expiryIntervalMs, sweptPerTickMax } = this.#tuning;
     replica.kv.sweep(sweptPerTickMax);
+    this.budget.warnIfOver();
     const nowMs = replica.clock.monotonicMs();
     if (!replica.isLeading || nowMs - this.#lastLookMs < expiryIntervalMs) return;
     if (replica.gate.refusal !== undefined) return;
@@ -436,36 +437,11 @@ export class KeyValues {
     replica.kv.forExpired(replica.time.now(), expiredPerLookMax, (namespace, key) => {
       if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
     });
-    this.#forgetDeleted();
-  }
-
-  /**
-   * Drops tombstones while the key-value store has too many, starting with the namespace that has the oldest. A
-   * namespace's tombstones are replaced by one number, their highest `cas` version. New keys continue from this number
-   * (the floor).
-   */
-  #forgetDeleted(): void {
-    const { batcher, kv } = this.#replica;
-    const tuning = this.#tuning;
-    const countMax = Math.max(tuning.tombstonesMin, kv.liveCount / tuning.tombstonesShare);
-    const bytesMax = this.#limits.bytesMax / tuning.tombstoneBytesShare;
-    let count = kv.rememberedCount;
-    let bytes = kv.tombstoneBytes + kv.tombstoneCount * KEY_OVERHEAD_BYTES;
-    let floors = 0;
-    for (const { id, name, tombstones, tombstoneCasMax } of kv.remembering()) {
-      if ((count <= countMax && bytes <= bytesMax) || floors === tuning.floorsPerLookMax) return;
-      floors += 1;
-      const share = tombstones / kv.tombstoneCount;
-      count -= tombstones;
-      bytes -= share * bytes;
-      if (tombstoneCasMax <= this.floorOf(name)) continue;
-      batcher.open(COMMAND_HEADER_BYTES + NAMESPACE_FIXED_BYTES + 12);
-      batcher.addCommand((writer) =>
-        putCommand(writer, { kind: "namespaceFloor", namespaceId: id, floor: tombstoneCasMax }),
-      );
-      this.#floors.set(name, tombstoneCasMax, this.#replica.writes.openIndex);
-      this.#replica.writes.wantSubmit();
-    }
+    let changing: ReadonlySet<number> | undefined;
+    this.budget.release(({ id }) => {
+      changing ??= new Set([...this.#pending.keys()].map((name) => Number.parseInt(name, 10)));
+      return changing.has(id) || this.#keys.hasKeys(namespaceScope(id));
+    });
   }
 
   #print({ key, value, expectedCas, ttlMs, addition }: KvWrite): void {
@@ -477,15 +453,14 @@ export class KeyValues {
   /** Forgets the pending key-value changes whose log entries are applied by now. */
   trim(): void {
     const { appliedIndex } = this.#replica;
-    for (const pending of [this.#pending, this.#namespaces, this.#bytes, this.#floors])
+    for (const pending of [this.#pending, this.#namespaces, this.#bytes])
       pending.trim(appliedIndex);
   }
 
   /** This node is no longer the leader: drops its unapplied key-value writes. */
   drop(): void {
     this.#keys.drop();
-    for (const pending of [this.#pending, this.#namespaces, this.#bytes, this.#floors])
-      pending.clear();
+    for (const pending of [this.#pending, this.#namespaces, this.#bytes]) pending.clear();
   }
 }
 

@@ -33,6 +33,7 @@ export class StateOutline {
   readonly #ids = new Map<string, number>();
   readonly #deleted = new Set<number>();
   readonly #namespaces = new Set<number>();
+  readonly #namespaceIds = new Map<string, number>();
 
   /** Processes the next command of the log under repair. If it depends on a lost command, returns a replacement for the lost one. */
   take(item: CommandCursor): ControlCommand | undefined {
@@ -53,6 +54,7 @@ export class StateOutline {
       case COMMAND.floorRaised:
       case COMMAND.rocketReserved:
       case COMMAND.namespaceCreated:
+      case COMMAND.namespaceRemoved:
         return this.#control(item);
       default:
         return undefined;
@@ -88,8 +90,19 @@ export class StateOutline {
       case "rocketReserved":
         raise(this.ends, keyOf(item), command.reservedEnd);
         return undefined;
-      case "namespaceCreated":
+      case "namespaceCreated": {
+        const { namespaceId, name } = command;
+        const holder = this.#namespaceIds.get(name) ?? namespaceId;
+        this.#namespaces.add(namespaceId);
+        this.#namespaceIds.set(name, namespaceId);
+        // As with topics: the removal of the earlier namespace with this name is lost.
+        if (holder === namespaceId) return undefined;
+        return { kind: "namespaceRemoved", namespaceId: holder, name };
+      }
+      case "namespaceRemoved":
         this.#namespaces.add(command.namespaceId);
+        if (this.#namespaceIds.get(command.name) === command.namespaceId)
+          this.#namespaceIds.delete(command.name);
         return undefined;
       default:
         return undefined;

@@ -118,6 +118,8 @@ function keyText(item: CommandCursor): string {
     case COMMAND.featureLevel:
       return `${item.kind}`;
     case COMMAND.namespaceCreated:
+    case COMMAND.namespaceRemoved:
+      return `namespace ${item.topicId}`;
     case COMMAND.namespaceFloor:
       return `${item.kind} ${item.topicId}`;
     default:

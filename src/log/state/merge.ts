@@ -16,6 +16,9 @@ import { fileName } from "../format/files.ts";
 import type { MergeJob } from "../jobs.ts";
 import { compareItems, replaces, StateFileReader, StateFileWriter } from "./state-file.ts";
 
+/** The floor of a removed namespace during a merge: nothing of it is kept. */
+const REMOVED = Number.POSITIVE_INFINITY;
+
 /** Runs the job that merges incremental state snapshots into a new full one. Returns the new snapshot's size and last log index. */
 export function mergeBase(
   files: Files,
@@ -62,7 +65,9 @@ function mergeKeyed(sources: readonly StateFileReader[], writer: StateFileWriter
       .reduce((earlier, later) => (replaces(later, earlier) ? later : earlier));
     const command = newest.control();
     if (newest.kind === COMMAND.topicCreated) liveTopics.add(newest.topicId);
-    if (command?.kind === "namespaceFloor") floors.set(command.namespaceId, command.floor);
+    if (command?.kind === "namespaceRemoved") floors.set(command.namespaceId, REMOVED);
+    if (command?.kind === "namespaceFloor" && !floors.has(command.namespaceId))
+      floors.set(command.namespaceId, command.floor);
     if (command?.kind === "queueSet" && liveTopics.has(command.topicId))
       liveQueues.add(command.queueId);
     const isAlive = isKept(newest, liveTopics, liveQueues, floors);
@@ -93,9 +98,11 @@ function isKept(
     case COMMAND.configured:
     case COMMAND.featureLevel:
     case COMMAND.namespaceCreated:
+      return true;
     case COMMAND.namespaceFloor:
     case COMMAND.kvPut:
-      return true;
+      return floors.get(item.topicId) !== REMOVED;
+    case COMMAND.namespaceRemoved:
     case COMMAND.topicDeleted:
     case COMMAND.groupDeleted:
     case COMMAND.queueDeleted:

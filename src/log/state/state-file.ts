@@ -228,6 +228,7 @@ export function verifyBase(
 function keyKind(kind: number): number {
   if (kind === COMMAND.featureLevel) return 0;
   if (kind === COMMAND.topicDeleted) return COMMAND.topicCreated;
+  if (kind === COMMAND.namespaceRemoved) return COMMAND.namespaceCreated;
   if (isOfGroup(kind)) return COMMAND.groupCommitted;
   if (kind === COMMAND.queueDeleted) return COMMAND.queueSet;
   if (isKeyed(kind)) return COMMAND.keyedSet;
@@ -241,6 +242,7 @@ function keyFixedBytes(kind: number): number {
     case COMMAND.topicCreated:
     case COMMAND.topicDeleted:
     case COMMAND.namespaceCreated:
+    case COMMAND.namespaceRemoved:
     case COMMAND.namespaceFloor:
     case COMMAND.queueSet:
     case COMMAND.queueDeleted:

@@ -47,3 +47,16 @@ test("a namespace beyond the limit is refused with an error that does not ask fo
 
   expect(node.transactKeys(["a", "1"])).toMatchObject({ refused: { code: "limit_exceeded" } });
 });
+
+test("a transaction that names a key several times counts it once, by its last step", () => {
+  const large = "x".repeat(100);
+  const brokerLimits = { keysMax: 2, bytesMax: 2 * (1 + 100 + OVERHEAD_BYTES) };
+  const node = SimNode.ready(simDisk(), { brokerLimits });
+  expect(isDone(node, ["a", large], ["b", large])).toBe(true);
+
+  expect(isDone(node, ["a"], ["a"], ["c", large], ["d", large])).toBe(false);
+  expect(isDone(node, ["a", ""], ["a", ""], ["b", large.repeat(3)])).toBe(false);
+  expect(isDone(node, ["a"], ["a", large], ["c", ""])).toBe(false);
+  expect(isDone(node, ["a"], ["c", "1"], ["c", large])).toBe(true);
+  expect(node.replica.kv.liveCount).toBe(2);
+});

@@ -83,6 +83,7 @@ test.each([
   [{ diskFreeBytes: 1.5 * GIB }, ["disk_short"]],
   [{ diskFreeBytes: 40 * GIB, diskBytes: 1000 * GIB }, ["disk_short"]],
   [{ memoryBytes: 3.5 * GIB, damagedFiles: 1 }, ["memory_short", "records_damaged"]],
+  [{ hasTooManyKeys: true }, ["keys_over_budget"]],
   [{ certificateEndsMs: 13 * 86_400_000 }, ["certificate_expiring"]],
   [{ certificateEndsMs: 15 * 86_400_000 }, []],
   [{ certificateEndsMs: 5 }, ["certificate_expired"]],

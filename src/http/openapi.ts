@@ -65,7 +65,7 @@ class NamedSchemas {
   of(schema: v.GenericSchema): object {
     const name = this.#names.get(schema);
     return name === undefined
-      ? withoutEmptyLists(toJsonSchema(schema, { ...CONVERSION, definitions: this.#definitions }))
+      ? inDialect(toJsonSchema(schema, { ...CONVERSION, definitions: this.#definitions }))
       : { $ref: refOf(name) };
   }
 
@@ -76,7 +76,7 @@ class NamedSchemas {
     const member = toJsonSchema(warnings.wrapped, CONVERSION);
     for (const [name, { properties }] of Object.entries(all))
       if (name.endsWith("Reply") && properties !== undefined) properties["warnings"] ??= member;
-    return withoutEmptyLists(all);
+    return inDialect(all);
   }
 
   get #definitions(): Record<string, v.GenericSchema> {
@@ -95,11 +95,16 @@ const CONVERSION = {
   overrideRef: ({ referenceId }) => refOf(referenceId),
 } satisfies ConversionConfig;
 
-/** Removes empty `required` lists from JSON schemas, because they are not valid in OpenAPI 3.0. */
-function withoutEmptyLists<T extends object>(schemas: T): T {
-  const text = JSON.stringify(schemas, (key, value: unknown) =>
-    key === "required" && Array.isArray(value) && value.length === 0 ? undefined : value,
-  );
+/** Rewrites the converter's output where it is not valid in OpenAPI 3.0. */
+function inDialect<T extends object>(schemas: T): T {
+  const text = JSON.stringify(schemas, (key, value: unknown) => {
+    if (key === "required" && Array.isArray(value) && value.length === 0) return undefined;
+    if (key === "contentEncoding" && typeof value === "string") return undefined;
+    // `nullable` needs a `type` beside it, so a union states it in its alternatives.
+    const { nullable, anyOf, ...rest } = Object(value) as { nullable?: unknown; anyOf?: object[] };
+    if (nullable !== true || anyOf === undefined) return value;
+    return { ...rest, anyOf: anyOf.map((alternative) => ({ ...alternative, nullable })) };
+  });
   return JSON.parse(text) as T;
 }
 

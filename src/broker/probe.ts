@@ -2,6 +2,7 @@
 
 import { decodeText, encodeText } from "../lib/bytes.ts";
 import type { Histogram } from "../lib/histogram.ts";
+import type { HeldBytes } from "../log/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import { healthOf } from "./member-health.ts";
@@ -148,6 +149,16 @@ export class NodeProbe {
       namespaces: kv.namespaceCount,
       expired: kv.expiredCount,
     };
+  }
+
+  /** The largest hold on the log of each holder. */
+  holds(): HeldBytes[] {
+    const largest = new Map<string, HeldBytes>();
+    for (const hold of this.#broker.replica.log.holds.all()) {
+      const name = `${hold.holder} ${hold.nodeId}`;
+      if (hold.bytes >= (largest.get(name)?.bytes ?? 0)) largest.set(name, hold);
+    }
+    return [...largest.values()];
   }
 
   /** Statistics of the log and its disk. */

@@ -37,6 +37,8 @@ export interface ClusterConfig {
   readonly redirectStatus: 307 | 308;
   /** A follower that lags by more bytes than this gets whole files from the leader instead of log entries. */
   readonly catchUpBytes: number;
+  /** How long the log keeps the entries that a disconnected member lacks. */
+  readonly absenceMs: number;
   /** Host of this node's own entry in `RF_HA_NODES`, at which its peers reach it. */
   readonly raftHost: string;
   /** The address on which this node listens for its peers. */
@@ -113,6 +115,7 @@ export function clusterOf(
     isForwarding: settings.RF_HA_WRITES === "forward",
     redirectStatus: settings.RF_HA_REDIRECT_STATUS === "308" ? 308 : 307,
     catchUpBytes: settings.RF_HA_CATCH_UP_BYTES,
+    absenceMs: settings.RF_HA_ABSENCE_MS,
     raftHost: own.host,
     bindHost: settings.RF_HA_BIND?.host ?? own.host,
     bindPort: settings.RF_HA_BIND?.port ?? own.port,

@@ -37,6 +37,8 @@ export interface Config {
   readonly segmentBytes: number;
   /** How many of the newest sealed segments are exempt from compaction. */
   readonly segmentsKept: number;
+  /** Bytes of the log that stay for a reader of entries that is behind. */
+  readonly holdBytesMax: number;
   readonly disk: "auto" | "uring" | "worker";
   readonly writeTimeoutMs: number;
   /** Number of HTTP threads besides the main thread, which owns the log; 0: the main thread serves HTTP itself. */
@@ -108,9 +110,11 @@ const BYTES_PER_KEY = 256;
 /** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/adr/0015-http-threads.md). */
 const PROCESSORS_FOR_THREADS = 4;
 
-/** The number of HTTP threads for `RF_HTTP_THREADS=auto`. One processor is left for the main thread, which owns the log. */
-const httpThreadsFor = (processors: number): number =>
-  processors < PROCESSORS_FOR_THREADS ? 0 : Math.min(HTTP_THREADS_MAX, processors - 1);
+/** The number of HTTP threads. With `auto`, one processor is left for the main thread, which owns the log. */
+function httpThreadsOf(setting: number | "auto", processors: number): number {
+  if (setting !== "auto") return setting;
+  return processors < PROCESSORS_FOR_THREADS ? 0 : Math.min(HTTP_THREADS_MAX, processors - 1);
+}
 
 /** Loads and checks the whole configuration. */
 export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConfig> {
@@ -155,12 +159,10 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     logFormat: isText ? "text" : "json",
     segmentBytes: settings.RF_SEGMENT_BYTES,
     segmentsKept: settings.RF_SEGMENTS_KEPT,
+    holdBytesMax: settings.RF_HOLD_BYTES,
     disk: settings.RF_DISK,
     writeTimeoutMs: settings.RF_WRITE_TIMEOUT_MS,
-    httpThreads:
-      settings.RF_HTTP_THREADS === "auto"
-        ? httpThreadsFor(input.processors ?? 1)
-        : settings.RF_HTTP_THREADS,
+    httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),
     httpThreadsFrom: settings.RF_HTTP_THREADS_FROM,
     memoryBytes,
     inflightBytesMax:

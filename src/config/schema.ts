@@ -102,7 +102,13 @@ export const ConfigSchema = v.object({
     2,
     0,
     1000,
-    "How many of the newest full log segments are exempt from compaction. The leader sends entries from them to followers that are behind.",
+    "How many of the newest full log segments stay, even if all their records are deleted. Only a timed or requested compaction of a compacted topic rewrites them.",
+  ),
+  RF_HOLD_BYTES: size(
+    1024 * MIB,
+    0,
+    1024 * 1024 * MIB,
+    "How many bytes of the log stay for a follower, a re-sync, the backup to a bucket or a watch that has not read them yet. A member of the cluster may hold more, as long as that is less than the rest of the log. 0 turns holds off.",
   ),
   RF_DISK: oneOf(
     "auto",
@@ -301,6 +307,12 @@ export const ConfigSchema = v.object({
     MIB,
     1024 * 1024 * MIB,
     "How many bytes of the log a follower may be behind. Beyond that, the leader sends it whole files (a snapshot) instead of log entries.",
+  ),
+  RF_HA_ABSENCE_MS: duration(
+    600_000,
+    0,
+    7 * 86_400_000,
+    "How many milliseconds the other nodes keep the log entries that a disconnected member lacks, within `RF_HOLD_BYTES`. A member that stays away longer may need a copy of all files.",
   ),
   RF_HTTP_ADVERTISE: advertised(
     "The HTTP address at which clients reach this node. Other nodes redirect clients to it while this node is the leader, or send it the writes of their clients themselves (`RF_HA_WRITES`). Default: the host of its entry in `RF_HA_NODES` with the HTTP port.",

@@ -47,6 +47,15 @@ export interface PlanArchiveJob {
   readonly source: ArchiveSource;
   /** Pairs of partition key and start offset, for the partitions whose records compaction keeps. Records of all other partitions are dead. */
   readonly floors: Float64Array;
+  /** Where these partitions are in the file. If absent, the job reads all of it. */
+  readonly stretches?: readonly Stretch[] | undefined;
+}
+
+/** The part of a file from an index point of a partition to the offset of its next point. */
+export interface Stretch {
+  readonly key: number;
+  readonly position: number;
+  readonly toOffset: number;
 }
 
 /** The record batches to keep from one compacted file, sorted by partition and offset: `CHUNK_FIELDS` numbers each. */

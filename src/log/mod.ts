@@ -49,6 +49,7 @@ export { verifyChunks } from "./format/segment-scan.ts";
 export type { ArchiveRepair } from "./healing/archive-repair.ts";
 export { type IncomingFiles, pieceChecksum } from "./healing/incoming-files.ts";
 export type { SegmentRepair } from "./healing/segment-repair.ts";
+export { type HeldBytes, type Hold, isReleased } from "./holds.ts";
 export {
   type ArchiveReport,
   type DirectoryReport,

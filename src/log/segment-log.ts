@@ -1,7 +1,6 @@
 // The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is full, and background work
 // that writes indexes and incremental state snapshots, and merges the snapshots. The caller submits writes, and passes
-// every completion of the disk to
-// `completed`.
+// every completion of the disk to `completed`.
 
 import { assert } from "../lib/assert.ts";
 import { doublingBounds, Histogram } from "../lib/histogram.ts";
@@ -24,6 +23,7 @@ import {
 import { ArchiveRepair } from "./healing/archive-repair.ts";
 import { IncomingFiles } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
+import type { LogHolds } from "./holds.ts";
 import type { KeyCompactor } from "./keys/key-compactor.ts";
 import { freshSegment, hasEntries, type LiveSegment, nameOf, noteEntry } from "./live-segment.ts";
 import type { OfferedFiles } from "./offered-files.ts";
@@ -71,6 +71,7 @@ export class SegmentLog {
   readonly entries: EntryReader;
   readonly jobs: DiskJobs;
   readonly keys: KeyCompactor;
+  readonly holds: LogHolds;
   /** Counters of the log's disk activity, which the metrics read. */
   readonly probe = {
     /** Number of writes submitted to the disk, each with one fsync. */
@@ -130,6 +131,7 @@ export class SegmentLog {
     this.#upkeep = new Upkeep({ ...options, segments: this.segments });
     this.jobs = this.#upkeep.jobs;
     this.keys = this.#upkeep.keys;
+    this.holds = this.#upkeep.holds;
     this.keys.seal = () => {
       this.#isSealed = true;
       this.#awaited = this.segments.active;

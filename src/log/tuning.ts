@@ -9,6 +9,8 @@ export interface LogTuning {
   readonly mergeDeltasMax: number;
   /** This many of the newest sealed segments are not compacted, so that followers can still read their entries. */
   readonly segmentsKept: number;
+  /** A hold on the log counts while the entries from it on have at most this many bytes. 0: no hold counts. */
+  readonly holdBytesMax: number;
   /** Writes stall when this many committed segments have no index yet. */
   readonly underivedMax: number;
   /** Bytes of a preallocated segment that one background job fills with zeros. An urgent job waits for one such job at most. */
@@ -34,12 +36,19 @@ export interface LogTuning {
   readonly keyPieceBytes: number;
   /** Milliseconds between two checks whether a pass of compaction by key is due, and between two pauses of a pass. */
   readonly keyLookMs: number;
-  /** A pass waits at most this many milliseconds for a segment to be sealed, and as long for a base and the upload of its entries. */
+  /** A pass waits at most this many milliseconds for a segment to be sealed, and as long for a base, and for held files. */
   readonly keyPrepareMs: number;
   /** After a pass, the next timed one waits this many times as long as the pass took. */
   readonly keyRestFactor: number;
-  /** New records start a pass only if they are at least this share of the files that the last pass had to read. */
-  readonly keyScannedShareMin: number;
+  /** Each new byte of a compacted partition pays for this many bytes of a pass's work. */
+  readonly keyWorkPerNewByte: number;
+  /** Time pays for this many bytes per second of the work that timed passes do on shared files. */
+  readonly keyDebtBytesPerSecond: number;
+  /** A topic with `max.compaction.lag.ms` gets a pass while at most this many bytes are unpaid, and otherwise after `keyStrictMs`. */
+  readonly keyDebtBytesMax: number;
+  readonly keyStrictMs: number;
+  /** Milliseconds after which new records get a pass, however few they are. */
+  readonly keyOverdueMs: number;
   /** Bytes of the log after which a partition's next record batch gets a point in the offset index. */
   readonly pointSpacingBytes: number;
   /** Most bytes that a read of records requests from the disk at a time, unless one record batch is larger. */
@@ -76,6 +85,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   mergeBytesMin: 1 << 20,
   mergeDeltasMax: 64,
   segmentsKept: 2,
+  holdBytesMax: 1 << 30,
   underivedMax: 2,
   prepareJobBytes: 1 << 20,
   scrubPassMs: 7 * 24 * 3600 * 1000,
@@ -89,9 +99,14 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
   keyLookMs: 250,
-  keyPrepareMs: 30_000,
+  keyPrepareMs: 60_000,
   keyRestFactor: 4,
-  keyScannedShareMin: 1 / 16,
+  keyWorkPerNewByte: 16,
+  // A segment of 64 MiB is paid for in under nine minutes.
+  keyDebtBytesPerSecond: 128 << 10,
+  keyDebtBytesMax: 512 << 20,
+  keyStrictMs: 600_000,
+  keyOverdueMs: 24 * 3600 * 1000,
   pointSpacingBytes: 256 << 10,
   readPieceBytes: 256 << 10,
   sparsePieceBytes: 16 << 10,

@@ -354,6 +354,17 @@ const logMetrics = ({ node }: MetricsSources) => [
     "Last index that was removed from the log; 0 while the log is complete.",
     () => node().log().compactedIndex,
   ),
+  gauges(
+    "ayder_log_held_bytes",
+    "Bytes of the log that stay because a follower, a re-sync, the bucket or a watch has not read them.",
+    () =>
+      node()
+        .holds()
+        .map(({ holder, nodeId = "", bytes }) => ({
+          value: bytes,
+          labels: { holder, node: nodeId },
+        })),
+  ),
 ];
 
 /** Metrics of free disk space and of the write path. */

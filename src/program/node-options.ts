@@ -75,7 +75,9 @@ export function createNode(
       slabBytes: Math.min(SLAB_BYTES, config.segmentBytes / 2),
       tailBytes: limits.TAIL_BUFFER_BYTES,
       segmentsKept: config.segmentsKept,
+      holdBytesMax: config.holdBytesMax,
     },
+    ...(cluster && { tuning: { replica: { absenceMsMax: cluster.absenceMs } } }),
     cluster: cluster && {
       founders: cluster.nodes,
       isBootstrap: cluster.isBootstrap,

@@ -36,6 +36,11 @@ export class PeerPositions {
     });
   }
 
+  /** How far a member's log is known to be committed and durable. */
+  indexOf(nodeId: string): number {
+    return this.#positions.get(nodeId)?.index ?? 0;
+  }
+
   /** Records that the log of a member is committed and durable up to `index`. */
   reached({ nodeId, incarnation }: Pick<PeerHello, "nodeId" | "incarnation">, index: number): void {
     const before = this.#positions.get(nodeId);

@@ -32,6 +32,7 @@ import { Inbox } from "./inbox.ts";
 import { Incarnations } from "./incarnations.ts";
 import { Intake } from "./intake.ts";
 import { LogClock } from "./log-clock.ts";
+import { MemberHolds } from "./member-holds.ts";
 import { Members } from "./members.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { PartitionOffsets } from "./partition-offsets.ts";
@@ -119,6 +120,7 @@ export class Replica {
   readonly #offsets: PartitionOffsets;
   readonly #incarnations: Incarnations;
   readonly #followers: Followers;
+  readonly #holds: MemberHolds;
   readonly #inbox: Inbox;
   readonly #elections: Elections;
   readonly #scrubPassMs: number;
@@ -183,6 +185,7 @@ export class Replica {
     this.healing = new Healing(consensus, disk, this.#offsets, intake, () => this.gate.isReady);
     this.compaction = new Compaction(this, options.randomId);
     this.#followers = new Followers(consensus, this.writes, this.healing, cluster.catchUpBytes);
+    this.#holds = new MemberHolds(consensus);
     this.#inbox = new Inbox(this, this.#incarnations, intake);
     this.#elections = new Elections(consensus, options);
     this.#scrubPassMs = limits.scrubPassMs ?? LOG_TUNING.scrubPassMs;
@@ -466,6 +469,7 @@ export class Replica {
     this.turns.enter("log upkeep");
     this.log.maintain(this.appliedIndex);
     this.turns.enter("reclaiming");
+    this.#holds.tick(now);
     this.log.reclaim(now, { floorOf: this.#offsets.floorOf, version: this.#floorsVersion });
     this.compaction.tick(now);
     this.turns.enter("keys");

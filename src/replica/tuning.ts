@@ -23,7 +23,7 @@ export interface ReplicaTuning {
   readonly marksIntervalMs: number;
   /** Most marks that the leader writes or asks its members about, and most partitions that it measures, in one step. */
   readonly marksPerStepMax: number;
-  /** Work for compaction by key waits at most this many milliseconds for a pass, unless the topic's settings say less. */
+  /** Milliseconds after which work for compaction by key asks for a pass, unless the topic's settings say less. */
   readonly compactionWaitMsMax: number;
   /** Minimum milliseconds between the background verifications (scrubs) of two segments. */
   readonly scrubIntervalMsMin: number;
@@ -84,6 +84,8 @@ export interface ReplicaTuning {
   readonly formingSayMs: number;
 
   // -- thresholds for sending entries and snapshots to followers
+  /** For this many milliseconds after a member was last connected, the log keeps the entries that it lacks. */
+  readonly absenceMsMax: number;
   /** Maximum bytes of log entries in one AppendEntries message to a follower. */
   readonly appendBytes: number;
   /** Maximum number of AppendEntries messages to one follower per iteration of the replica's loop. */
@@ -154,6 +156,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   formingAskMs: 200,
   formingSayMs: 5000,
 
+  absenceMsMax: 600_000,
   appendBytes: 512 << 10,
   appendsPerTurnMax: 16,
   piecesUnderWayMax: 8,

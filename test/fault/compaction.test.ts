@@ -81,7 +81,11 @@ test("/admin/compact leaves the last record of each key at its offset, and the t
 test("max_bytes counts what compaction has left, and not what was written", async () => {
   await using node = await startNode({ dataDir: testDirectory(), env: SMALL_SEGMENTS });
   const { url } = node;
-  await create(url, { "cleanup.policy": "compact,delete", "segment.ms": "100" });
+  await create(url, {
+    "cleanup.policy": "compact,delete",
+    "segment.ms": "100",
+    "min.cleanable.dirty.ratio": "0.1",
+  });
   await write(url, [["first", "stays"]]);
   for (let tag = 0; tag < 20; tag++) await write(url, round(100, tag));
   await post(url, "/admin/compact", {});
@@ -96,7 +100,7 @@ test("max_bytes counts what compaction has left, and not what was written", asyn
 });
 
 test("tombstones stay while a member is down, and then go from every node, also from a wiped one", async () => {
-  await using cluster = await startCluster({ env: SMALL_SEGMENTS });
+  await using cluster = await startCluster({ env: { ...SMALL_SEGMENTS, RF_HA_ABSENCE_MS: "0" } });
   const { url } = await cluster.leader();
   const absent = await cluster.follower();
   await create(url, { "max.compaction.lag.ms": "200", "delete.retention.ms": "0" });

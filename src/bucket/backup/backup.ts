@@ -1,6 +1,7 @@
 // The continuous backup of one open log. While the node leads, it uploads the log and checkpoints and deletes old objects.
 // Every node looks now and then whether the bucket answers.
 
+import type { Hold } from "../../log/mod.ts";
 import { markerKey } from "../layout.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
@@ -17,10 +18,17 @@ export class Backup {
   #probeMs = -Infinity;
 
   constructor(parts: BucketParts) {
-    const { replica } = parts;
     this.#parts = parts;
-    replica.log.keys.shippedIndex = () =>
-      replica.isLeading ? (this.#leading?.shipper.shipped ?? 0) : Infinity;
+    parts.replica.log.holds.add(() => this.#holds());
+  }
+
+  /** The entries that wait for their upload. A leader that is fenced uploads none. */
+  #holds(): readonly Hold[] {
+    const { replica, status } = this.#parts;
+    const isFenced = status.fence !== undefined && status.fence !== "unchecked";
+    if (replica.raft.role !== "leader" || isFenced) return [];
+    const shipped = this.#leading?.shipper.shipped ?? 0;
+    return [{ holder: "bucket", index: shipped === 0 ? 0 : shipped + 1 }];
   }
 
   tick(): void {

@@ -1,5 +1,4 @@
-// Uploads committed entries as log objects, in order. It reads them like a follower, and holds back no reclaiming
-// except a pass of compaction by key over the newest files, for a limited time.
+// Uploads committed entries as log objects, in order. It reads them like a follower.
 
 import { viewOf } from "../../lib/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
@@ -67,7 +66,7 @@ export class Shipper {
     const { appliedIndex, log } = this.#lead.parts.replica;
     if (appliedIndex <= this.shipped) return false;
     if (this.lagMs() >= intervalMs || this.shipped + 1 < log.firstIndex) return true;
-    if (this.shipped < log.keys.wantedIndex) return true;
+    if (this.shipped < log.holds.wantedIndex) return true;
     // Small segments are reclaimed sooner than an object fills.
     return (
       log.segments.bytesBehind(this.shipped) >= Math.min(this.#objectBytes, log.writeBytesMax / 2)

@@ -2,7 +2,7 @@
 // partitions together. It works in small steps, and needs no disk space.
 
 import { DamagedRecords } from "../../lib/fatal.ts";
-import { hasEntries, type LiveSegment, shareOf } from "../../log/mod.ts";
+import { isReleased, type LiveSegment, shareOf } from "../../log/mod.ts";
 import type { BucketParts } from "../parts.ts";
 import { Gathered } from "./gathered.ts";
 import type { Pace } from "./pace.ts";
@@ -54,12 +54,9 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
   const total = all.reduce((sum, file) => sum + sizeOf(file), 0);
   const budget = Math.min(settings.localBytes, total + freeBytes - 2 * reserveBytes);
   if (total <= budget) return { files: [], bytes: 0 };
-  // Packing the segments that stay for followers would free nothing.
-  const logs = all.filter((file) => file.isDerived && file.kind === "log" && hasEntries(file));
-  const kept = new Set(logs.slice(Math.max(0, logs.length - log.reader.tuning.segmentsKept)));
-  const files = all.filter(
-    (file) => file.isDerived && !kept.has(file) && file.chain.index <= replica.appliedIndex,
-  );
+  // Packing the segments that stay for readers of entries would free nothing.
+  const lastIndex = Math.min(log.holds.spareIndex(), replica.appliedIndex);
+  const files = all.filter((file) => file.isDerived && isReleased(file, lastIndex));
   const fixed = files.reduce((sum, file) => sum - file.position, total);
   let movable = 0;
   for (const file of files) {

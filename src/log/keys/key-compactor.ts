@@ -1,27 +1,23 @@
-// Compaction by key on one node: decides when a pass is due, prepares it, and remembers what the passes have achieved. How
+// Compaction by key on one node: prepares the passes that are due, and remembers what they have achieved. How
 // far the files are clean is stored in the manifest, so it stays true of every copy of the directory.
 
 import { recordSize } from "../../model/record.ts";
-import { hasEntries, type LiveSegment } from "../live-segment.ts";
+import { isReleased, type LogHolds } from "../holds.ts";
+import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
 import { KeyMap } from "./key-map.ts";
 import { KeyPass, type KeySteps, type PassPartition } from "./key-pass.ts";
+import { KeySchedule, type KeyTiming, type KeyWork } from "./key-schedule.ts";
 
 /** The applied settings and marks of one compacted partition. */
-export interface KeyRule {
+export interface KeyRule extends KeyTiming {
   readonly endOffset: number;
   readonly cleanTo: number;
   readonly purgeTo: number;
   /** Records that were appended after this time of the log's clock replace nothing yet. */
   readonly youngMs: number;
-  /** How long work may wait before the node seals its segment and makes a pass. */
-  readonly waitMs: number;
-  /** The share of new bytes at which a pass is due. */
-  readonly dirtyRatio: number;
-  /** Whether every replaced record must go, even if that frees little space. */
-  readonly isStrict: boolean;
 }
 
 /** What the passes since the last start or repair have found out about a partition. */
@@ -32,6 +28,8 @@ export interface KeyProgress {
   readonly tombstonesFrom: number;
   readonly tombstonesTo: number;
 }
+
+type FloorOf = (key: number) => number;
 
 const NO_PROGRESS: KeyProgress = {
   doneTo: 0,
@@ -44,6 +42,8 @@ interface KeyCompactorOptions {
   readonly clusterId: string;
   readonly tuning: LogTuning;
   readonly manifest: ManifestOwner;
+  readonly holds: LogHolds;
+  readonly segmentBytes: number;
   readonly randomSalt: () => number;
 }
 
@@ -55,10 +55,6 @@ export class KeyCompactor {
   rules: () => ReadonlyMap<number, KeyRule> | undefined = () => undefined;
   /** Makes the log continue in a new segment. */
   seal: () => void = () => undefined;
-  /** Returns the last entry that this node need not upload to a bucket any more. */
-  shippedIndex: () => number = () => Infinity;
-  /** A pass wants the entries up to this index uploaded now: a rewritten file has records, but no entries. */
-  wantedIndex = 0;
   /** Whether a pass waits for a base that covers the sealed segments. */
   wantsBase = false;
   /** Whether the running pass was requested, and is not throttled. */
@@ -69,18 +65,20 @@ export class KeyCompactor {
   version = 0;
   readonly #options: KeyCompactorOptions;
   #progress = new Map<number, KeyProgress>();
-  /** Since when each partition has had work for a pass. */
-  #waiting = new Map<number, number>();
+  readonly #schedule: KeySchedule;
   /** Kept between passes: two threads refer to it, so a discarded one would be freed late. */
   #map: SharedArrayBuffer | undefined;
   #isRequested = false;
   #nowMs = 0;
   #lookMs = Number.NEGATIVE_INFINITY;
-  #restedMs = Number.NEGATIVE_INFINITY;
-  #last = { windows: 1, scannedBytes: 0, index: 0 };
+  /** The number of windows of the last pass. */
+  #windows = 1;
+  /** Set if the last pass had to leave out held files, up to this index. No segment is sealed early until they are released. */
+  #held: { readonly index: number; readonly isRequested: boolean } | undefined;
 
   constructor(options: KeyCompactorOptions) {
     this.#options = options;
+    this.#schedule = new KeySchedule(options.segments, options.tuning, options.segmentBytes);
   }
 
   /** Memory of the key map. */
@@ -123,32 +121,35 @@ export class KeyCompactor {
   }
 
   /** The steps of a pass, if one is due. No other pass may be running. */
-  due(floorOf: (key: number) => number): KeySteps | undefined {
+  due(floorOf: FloorOf): KeySteps | undefined {
     const nowMs = this.#nowMs;
     if (nowMs < this.#lookMs) return undefined;
     this.#lookMs = nowMs + this.#options.tuning.keyLookMs;
     const rules = this.rules();
     if (rules === undefined) return undefined;
+    const { holds, manifest } = this.#options;
+    if (this.#held !== undefined && holds.releasedIndex() >= this.#held.index) {
+      this.#isRequested ||= this.#held.isRequested;
+      this.#held = undefined;
+    }
     this.isHurried = this.#isRequested && rules.size > 0;
     this.#isRequested = false;
     if (rules.size === 0) this.#map = undefined;
-    const waiting = new Map<number, number>();
-    let isLate = false;
-    for (const [key, rule] of rules) {
-      if (!this.#hasWork(key, rule, floorOf(key))) continue;
-      const sinceMs = this.#waiting.get(key) ?? nowMs;
-      waiting.set(key, sinceMs);
-      isLate ||= nowMs - sinceMs >= rule.waitMs;
-    }
-    this.#waiting = waiting;
-    const isThorough = this.isHurried || (isLate && nowMs >= this.#restedMs);
-    return isThorough || this.#isDirty(rules) ? this.#pass(rules, floorOf, isThorough) : undefined;
+    const timed = this.#schedule.timed(rules, (key) => this.#workOf(key, rules, floorOf), nowMs);
+    if (this.isHurried) return this.#thoroughPass([...rules.keys()], floorOf);
+    if (timed.length > 0 && this.#held === undefined) return this.#thoroughPass(timed, floorOf);
+    if (rules.size === 0) return undefined;
+    const lastIndex = this.#sealedIndex(holds.spareIndex());
+    const isDirty = this.#schedule.isDirty(rules, lastIndex, manifest.current.base?.bytes ?? 0);
+    return isDirty ? this.#wholePass([...rules.keys()], floorOf, lastIndex) : undefined;
   }
 
-  #hasWork(key: number, rule: KeyRule, floor: number): boolean {
+  #workOf(key: number, rules: ReadonlyMap<number, KeyRule>, floorOf: FloorOf): KeyWork | undefined {
+    const rule = rules.get(key) as KeyRule;
     const { doneTo, tombstonesFrom } = this.progressOf(key);
-    const isNew = Math.max(doneTo, floor) < rule.endOffset;
-    return isNew || this.cleanTo(key) < rule.cleanTo || tombstonesFrom < this.#purgeTo(key, rule);
+    const isNew = Math.max(doneTo, floorOf(key)) < rule.endOffset;
+    const isMarked = this.cleanTo(key) < rule.cleanTo || tombstonesFrom < this.#purgeTo(key, rule);
+    return isNew || isMarked ? { doneTo, isMarked } : undefined;
   }
 
   /** A partition's last record always stays. The node's own files must be clean too: they may be older than the leader's mark. */
@@ -156,34 +157,12 @@ export class KeyCompactor {
     return Math.min(rule.purgeTo, this.cleanTo(key), rule.endOffset - 1);
   }
 
-  /** The last log index in the sealed files, without the `kept` newest segments. */
-  #sealedIndex(kept: number): number {
-    const sealed = this.#options.segments.all().filter((file) => file.isDerived);
-    const logs = sealed.filter((file) => file.kind === "log" && hasEntries(file));
-    const firstKept = kept === 0 ? undefined : logs.slice(-kept)[0];
-    return firstKept === undefined ? (sealed.at(-1)?.chain.index ?? 0) : firstKept.firstIndex - 1;
-  }
-
-  /** Whether enough was written since the last pass to pay for another. */
-  #isDirty(rules: ReadonlyMap<number, KeyRule>): boolean {
-    if (this.#waiting.size === 0) return false;
-    const { segments, tuning, manifest } = this.#options;
-    const index = this.#sealedIndex(tuning.segmentsKept);
-    if (index <= this.#last.index) return false;
-    let dirty = 0;
-    let wanted = 0;
-    for (const key of this.#waiting.keys())
-      for (const file of segments.of(key)) {
-        if (file.chain.index > index) break;
-        const bytes = file.index.range(key)?.bytes ?? 0;
-        wanted += bytes * (rules.get(key)?.dirtyRatio ?? 1);
-        if (file.chain.index > this.#last.index) dirty += bytes;
-      }
-    const cost = Math.max(
-      this.#last.scannedBytes * tuning.keyScannedShareMin,
-      manifest.current.base?.bytes ?? 0,
+  /** The end of the last sealed file that ends at or below `indexMax`. */
+  #sealedIndex(indexMax: number): number {
+    const files = this.#options.segments.all();
+    return (
+      files.findLast((file) => file.isDerived && file.chain.index <= indexMax)?.chain.index ?? 0
     );
-    return dirty > 0 && dirty >= Math.max(wanted, cost);
   }
 
   /** Waits until a condition holds. Gives up after a while: the pass then does what it can. */
@@ -192,55 +171,92 @@ export class KeyCompactor {
     while (!isMet() && this.#nowMs < endMs) yield { kind: "wait" };
   }
 
-  /** Seals the active segment if it has compacted records, and waits for the indexes of the segments with such records. */
-  *#sealAll(keys: readonly number[]): KeySteps {
-    const { segments } = this.#options;
-    const newest = new Set(keys.flatMap((key) => segments.of(key).slice(-1)));
-    if (segments.hasActive && newest.has(segments.active)) this.seal();
-    yield* this.#until(() => [...newest].every((file) => file.isDerived || !segments.has(file)));
+  /** A pass over all partitions, in the files that no reader of entries needs. */
+  *#wholePass(keys: readonly number[], floorOf: FloorOf, lastIndex: number): KeySteps {
+    const { scannedBytes } = yield* this.#pass(keys, floorOf, lastIndex, 0);
+    this.#schedule.endedWhole(lastIndex, scannedBytes);
   }
 
-  /** @param isThorough Whether the pass includes the active segment and those that are kept for followers. */
+  /** A pass over all records of some partitions. It seals the active segment if that has some, and waits for holds. */
+  *#thoroughPass(keys: readonly number[], floorOf: FloorOf): KeySteps {
+    const { segments, holds, manifest, segmentBytes, tuning } = this.#options;
+    const { isHurried } = this;
+    const { base } = manifest.current;
+    const isFree = this.#held === undefined;
+    const newest = new Set(keys.flatMap((key) => segments.of(key).slice(-1)));
+    const isSealing = isFree && segments.hasActive && newest.has(segments.active);
+    if (isSealing) this.seal();
+    if (isFree)
+      yield* this.#until(() => [...newest].every((file) => file.isDerived || !segments.has(file)));
+    const newestIndex = [...newest].reduce((most, { chain }) => Math.max(most, chain.index), 0);
+    const lastIndex = Math.min(newestIndex, this.#sealedIndex(Infinity));
+    holds.wantedIndex = lastIndex;
+    const pass = yield* this.#pass(keys, floorOf, lastIndex, isFree ? tuning.keyPrepareMs : 0);
+    const isHeld = pass.isHeld || !isFree;
+    const isRequested = isHurried || this.#held?.isRequested === true;
+    this.#held = isHeld ? { index: lastIndex, isRequested } : undefined;
+    if (!isHeld && keys.length === this.rules()?.size)
+      this.#schedule.endedWhole(lastIndex, pass.scannedBytes);
+    const mergedBytes = manifest.current.base === base ? 0 : (manifest.current.base?.bytes ?? 0);
+    const sharedBytes = (isSealing ? segmentBytes : 0) + mergedBytes + pass.copiedBytes;
+    this.#schedule.endedTimed(isHeld ? [] : keys, isHurried ? 0 : sharedBytes, this.#nowMs);
+  }
+
+  /** @param patienceMs How long the pass waits for held files before it leaves them out. */
   *#pass(
-    rules: ReadonlyMap<number, KeyRule>,
-    floorOf: (key: number) => number,
-    isThorough: boolean,
-  ): KeySteps {
-    const { segments, clusterId, tuning, manifest, randomSalt } = this.#options;
+    keys: readonly number[],
+    floorOf: FloorOf,
+    lastIndex: number,
+    patienceMs: number,
+  ): KeySteps<Pick<KeyPass, "scannedBytes" | "copiedBytes"> & { readonly isHeld: boolean }> {
+    const { segments, clusterId, tuning, manifest, holds, randomSalt } = this.#options;
     const baseIndex = (): number => manifest.current.base?.lastIndex ?? 0;
-    if (isThorough) yield* this.#sealAll([...rules.keys()]);
-    const lastIndex = this.#sealedIndex(isThorough ? 0 : tuning.segmentsKept);
-    if (isThorough) this.wantedIndex = lastIndex;
     yield* this.#until(() => {
       this.wantsBase = baseIndex() < lastIndex;
-      return !this.wantsBase && (!isThorough || this.shippedIndex() >= lastIndex);
+      return !this.wantsBase;
     });
     this.wantsBase = false;
     const { epoch } = this;
     const startMs = this.#nowMs;
-    const current = this.rules() ?? new Map<number, KeyRule>();
+    const rules = this.rules();
     const partitions = new Map<number, PassPartition>();
-    for (const [key, rule] of current) partitions.set(key, this.#begin(key, rule, floorOf(key)));
-    const mayRewrite = (file: LiveSegment): boolean =>
-      !file.isDamaged && !file.isRepairing && file.chain.index <= baseIndex();
+    for (const key of keys) {
+      const rule = rules?.get(key);
+      if (rule !== undefined) partitions.set(key, this.#begin(key, rule, floorOf(key)));
+    }
+    const isFree = (file: LiveSegment): boolean => isReleased(file, holds.releasedIndex());
+    let waited: { readonly fromMs: number; toMs: number } | undefined;
+    let isHeld = false;
     const pass = new KeyPass({
       segments,
       clusterId,
       partitions,
       floorOf,
       lastIndex,
-      mayRewrite,
+      mayRewrite: (file) => {
+        const isMine = isFree(file);
+        isHeld ||= !isMine;
+        return isMine && !file.isDamaged && !file.isRepairing && file.chain.index <= baseIndex();
+      },
+      mustWait: (file) => {
+        if (isFree(file)) return false;
+        waited ??= { fromMs: this.#nowMs, toMs: 0 };
+        waited.toMs = Math.min(this.#nowMs, waited.fromMs + patienceMs);
+        return this.#nowMs < waited.fromMs + patienceMs;
+      },
       map: this.#mapFor(partitions.keys()),
       salt: randomSalt(),
       pieceBytes: tuning.keyPieceBytes,
-      windows: this.#last.windows,
+      stretchesMax: tuning.rangesPerStepMax,
+      windows: this.#windows,
     });
     yield* pass.steps();
     this.probe.passes += 1;
-    this.#last = { windows: pass.windows, scannedBytes: pass.scannedBytes, index: lastIndex };
-    this.#restedMs = this.#nowMs + tuning.keyRestFactor * (this.#nowMs - startMs);
-    if (isThorough) this.#waiting.clear();
+    this.#windows = pass.windows;
+    const waitedMs = waited === undefined ? 0 : waited.toMs - waited.fromMs;
+    this.#schedule.rest(this.#nowMs, this.#nowMs - startMs - waitedMs);
     if (epoch === this.epoch) this.#conclude(partitions, floorOf);
+    return { scannedBytes: pass.scannedBytes, copiedBytes: pass.copiedBytes, isHeld };
   }
 
   #begin(key: number, rule: KeyRule, floor: number): PassPartition {
@@ -257,12 +273,10 @@ export class KeyCompactor {
     };
   }
 
-  #conclude(
-    partitions: ReadonlyMap<number, PassPartition>,
-    floorOf: (key: number) => number,
-  ): void {
+  #conclude(partitions: ReadonlyMap<number, PassPartition>, floorOf: FloorOf): void {
     const { manifest } = this.#options;
-    const progress = new Map<number, KeyProgress>();
+    const rules = this.rules();
+    const progress = new Map([...this.#progress].filter(([key]) => rules?.has(key) === true));
     const raised: [number, number][] = [];
     for (const [key, { tombstonesFrom, tombstonesTo, ...found }] of partitions) {
       const doneTo = Math.min(found.mappedTo, found.skippedFrom);

@@ -6,7 +6,9 @@ import { assert } from "../../lib/assert.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type { ArchivePlan, DiskJob, JobResult, KeyJob, MappedPartition } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
-import { CHUNK, CHUNK_FIELDS, planBytes, sourceOf } from "../reclaim/archive-jobs.ts";
+import { CHUNK, CHUNK_FIELDS, planBytes, sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
+import { shareOf } from "../reclaim/live-share.ts";
+import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { KeyMap } from "./key-map.ts";
 import type { PartitionOrder, SieveOrder } from "./sieve.ts";
@@ -54,6 +56,10 @@ export interface PassOptions {
   /** The pass reads the files that begin at or below this log index. */
   readonly lastIndex: number;
   readonly mayRewrite: (file: LiveSegment) => boolean;
+  /** Whether the pass should wait before it sifts a file, which it may not rewrite yet. */
+  readonly mustWait: (file: LiveSegment) => boolean;
+  /** With more index points of its partitions in a file than this, the pass reads the whole file. */
+  readonly stretchesMax: number;
   readonly map: SharedArrayBuffer;
   readonly salt: number;
   readonly pieceBytes: number;
@@ -64,8 +70,10 @@ export interface PassOptions {
 /** One pass. Its findings are in `options.partitions`. */
 export class KeyPass {
   windows = 0;
-  /** Total size of the files that the last window has sifted. */
+  /** About how many bytes the last window has read to sift its files. */
   scannedBytes = 0;
+  /** Bytes of other partitions that the pass has copied. */
+  copiedBytes = 0;
   readonly #options: PassOptions;
 
   constructor(options: PassOptions) {
@@ -89,23 +97,38 @@ export class KeyPass {
         break;
       }
       this.scannedBytes = 0;
-      for (const file of this.#files(windowEnd)) {
-        if (this.#rangesOf(file).length === 0) continue;
-        yield* this.#sift(file);
-        yield { kind: "pause" };
-      }
+      yield* this.#siftUpTo(windowEnd);
     }
   }
 
-  /** The sealed files in order. Each is looked up when it is needed, because the reclaimer replaces files meanwhile. */
-  *#files(lastIndex: number): Generator<LiveSegment> {
-    for (let index = 0; ; ) {
-      const after = index;
-      const file = this.#options.segments.all().find(({ chain }) => chain.index > after);
-      if (file === undefined || !file.isDerived || file.firstIndex > lastIndex) return;
+  *#siftUpTo(lastIndex: number): KeySteps {
+    let index = 0;
+    for (let file = this.#after(0, lastIndex); file; file = this.#after(index, lastIndex)) {
+      const isOfPass = this.#rangesOf(file).length > 0;
+      if (isOfPass && this.#options.mustWait(file)) {
+        yield { kind: "wait" };
+        continue;
+      }
       index = file.chain.index;
-      yield file;
+      if (!isOfPass) continue;
+      yield* this.#sift(file);
+      yield { kind: "pause" };
     }
+  }
+
+  *#files(lastIndex: number): Generator<LiveSegment> {
+    for (
+      let file = this.#after(0, lastIndex);
+      file;
+      file = this.#after(file.chain.index, lastIndex)
+    )
+      yield file;
+  }
+
+  /** The next sealed file. Each is looked up when it is needed, because the reclaimer replaces files meanwhile. */
+  #after(index: number, lastIndex: number): LiveSegment | undefined {
+    const file = this.#options.segments.all().find(({ chain }) => chain.index > index);
+    return file?.isDerived === true && file.firstIndex <= lastIndex ? file : undefined;
   }
 
   /** The compacted partitions that have live records in a file. */
@@ -134,10 +157,21 @@ export class KeyPass {
     );
   }
 
+  /** Lists the chunks of some partitions in a file. @param floors Pairs of partition key and first wanted offset. */
   *#plan(file: LiveSegment, floors: readonly number[]): KeySteps<Float64Array> {
-    const source = sourceOf(file, this.#options.clusterId);
-    const job = { kind: "plan_archive", source, floors: Float64Array.from(floors) } as const;
-    const result = yield { kind: "job", job, file, readBytes: file.position };
+    if (floors.length === 0) return new Float64Array(0);
+    const { clusterId, stretchesMax } = this.#options;
+    const source = sourceOf(file, clusterId);
+    const stretches = stretchesOf(file, floors, stretchesMax);
+    const readBytes = Math.min(file.position, (stretches?.length ?? Infinity) * WALK_BYTES);
+    this.scannedBytes += readBytes;
+    const job: DiskJob = {
+      kind: "plan_archive",
+      source,
+      floors: Float64Array.from(floors),
+      stretches,
+    };
+    const result = yield { kind: "job", job, file, readBytes };
     assert(result?.plan !== undefined, "A plan_archive job must return a plan");
     return result.plan.chunks;
   }
@@ -169,20 +203,20 @@ export class KeyPass {
 
   /** Finds out what remains of a file, and has it rewritten if that frees enough or a record must go. */
   *#sift(file: LiveSegment): KeySteps {
-    const { floorOf, mayRewrite, pieceBytes, windows } = this.#options;
+    const { floorOf, mayRewrite, partitions, pieceBytes, windows } = this.#options;
     if (!mayRewrite(file)) {
       this.#skip(file);
       return;
     }
-    this.scannedBytes += file.position;
-    const floors = [...file.index.ranges()].flatMap(({ key, nextOffset }) =>
-      floorOf(key) < nextOffset ? [key, floorOf(key)] : [],
-    );
+    const floorsOf = (isOfPass: boolean): number[] =>
+      [...file.index.ranges()].flatMap(({ key, nextOffset }) =>
+        partitions.has(key) === isOfPass && floorOf(key) < nextOffset ? [key, floorOf(key)] : [],
+      );
     const parts: Float64Array[] = [];
     let hole: Float64Array = new Float64Array(0);
     let removed = 0;
     let isForced = false;
-    for (const piece of piecesOf(yield* this.#plan(file, floors), pieceBytes)) {
+    for (const piece of piecesOf(yield* this.#plan(file, floorsOf(true)), pieceBytes)) {
       const sifted = (yield this.#job("sift_chunks", file, joined([hole, piece])))?.sifted;
       assert(sifted !== undefined, "A sift_chunks job must return a plan");
       const { chunks } = sifted;
@@ -193,12 +227,16 @@ export class KeyPass {
       removed += sifted.removed;
       isForced ||= sifted.isForced;
     }
-    const plan = { chunks: joined([...parts, hole]) };
+    const own = { chunks: joined([...parts, hole]) };
+    const others = shareOf(file, (key) => (partitions.has(key) ? Infinity : floorOf(key)));
     // A segment that was sealed early still takes its whole size. Each window sees only its share of the replaced records.
-    const freed = file.fileBytes - SEGMENT_DATA_START - planBytes([plan]);
+    const freed =
+      file.fileBytes - Math.max(SEGMENT_DATA_START, others.keptBytes) - planBytes([own]);
     const isWorthIt = 2 * Math.max(windows, this.windows) * freed >= file.fileBytes;
-    if (isForced || isWorthIt)
-      yield { kind: "rewrite", file, plan, order: this.#orderFor(plan.chunks), removed };
+    if (!isForced && !isWorthIt) return;
+    const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
+    this.copiedBytes += others.keptBytes;
+    yield { kind: "rewrite", file, plan, order: this.#orderFor(plan.chunks), removed };
   }
 
   #job(kind: KeyJob["kind"], file: LiveSegment, chunks: Float64Array): KeyStep {
@@ -237,6 +275,19 @@ function joined(parts: readonly Float64Array[]): Float64Array {
   for (const part of parts) {
     whole.set(part, at);
     at += part.length;
+  }
+  return whole;
+}
+
+/** Merges two plans of different partitions into one that is sorted by partition. */
+function byPartition(left: Float64Array, right: Float64Array): Float64Array {
+  const whole = new Float64Array(left.length + right.length);
+  for (let i = 0, j = 0; i + j < whole.length; ) {
+    const isLeft = (left[i + CHUNK.key] ?? Infinity) < (right[j + CHUNK.key] ?? Infinity);
+    const [from, at] = isLeft ? [left, i] : [right, j];
+    whole.set(from.subarray(at, at + CHUNK_FIELDS), i + j);
+    if (isLeft) i += CHUNK_FIELDS;
+    else j += CHUNK_FIELDS;
   }
   return whole;
 }

@@ -16,7 +16,12 @@ import {
 } from "../format/archive.ts";
 import { fileName } from "../format/files.ts";
 import { partitionKey } from "../format/offset-index.ts";
-import { ENTRY_HEADER_BYTES, newEntryHeader, SEGMENT_DATA_START } from "../format/segment.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  type EntryHeader,
+  newEntryHeader,
+  SEGMENT_DATA_START,
+} from "../format/segment.ts";
 import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
 import type {
   ArchivePlan,
@@ -27,6 +32,7 @@ import type {
 } from "../jobs.ts";
 import { Sieve } from "../keys/sieve.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import { visitStretches } from "./stretches.ts";
 
 /** Describes a segment or archive as plain data, for a compaction job on the worker thread. */
 export const sourceOf = (segment: LiveSegment, clusterId: string): ArchiveSource => ({
@@ -110,7 +116,7 @@ export function recordsOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
 }
 
 /** Bytes that compaction reads ahead when the record batches to copy are consecutive in their file. */
-const WALK_BYTES = 64 << 10;
+export const WALK_BYTES = 64 << 10;
 
 /** Runs a `plan_archive` job: lists the record batches that compaction keeps from one file. Throws `FileError` if the file is damaged. */
 export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
@@ -119,10 +125,9 @@ export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
     floors.set(job.floors[i] ?? 0, job.floors[i + 1] ?? 0);
   const kept = new Map<number, number[]>();
   const cursor = new CommandCursor();
-  const visit: EntryVisitor = (bytes, view, at, header, position) => {
+  const reached = new Map<number, number>();
+  const take = (header: EntryHeader, position: number): void => {
     let data = ENTRY_HEADER_BYTES;
-    const commands = at + data + header.dataBytes;
-    cursor.reset(bytes, view, commands, commands + header.commandBytes);
     while (cursor.next()) {
       if (cursor.kind !== COMMAND.chunk) continue;
       const start = data;
@@ -130,7 +135,9 @@ export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
       const key = partitionKey(cursor.topicId, cursor.partition);
       const floor = floors.get(key);
       const { chunkBaseOffset, chunkCount } = cursor;
-      if (floor === undefined || chunkBaseOffset + chunkCount <= floor) continue;
+      if (floor === undefined) continue;
+      reached.set(key, chunkBaseOffset + chunkCount);
+      if (chunkBaseOffset + chunkCount <= floor) continue;
       let list = kept.get(key);
       if (list === undefined) {
         list = [];
@@ -140,7 +147,22 @@ export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
       list.push(cursor.chunkChecksum, header.index, header.term, header.timestampMs, 0, 0);
     }
   };
-  visitSource(files, job.source, visit);
+  const { source, stretches } = job;
+  if (stretches === undefined)
+    visitSource(files, source, (bytes, view, at, header, position) => {
+      const commands = at + ENTRY_HEADER_BYTES + header.dataBytes;
+      cursor.reset(bytes, view, commands, commands + header.commandBytes);
+      take(header, position);
+    });
+  else {
+    const walk = walkOf(files, source);
+    const visit = (header: EntryHeader, position: number): void => {
+      cursor.reset(walk.bytes, walk.view, walk.at, walk.at + header.commandBytes);
+      take(header, position);
+    };
+    const where = { stretches, validBytes: source.validBytes };
+    visitStretches(walk, where, visit, (key) => reached.get(key) ?? 0);
+  }
   const lists = [...kept].sort(([left], [right]) => left - right).map(([, list]) => list);
   const chunks = new Float64Array(lists.reduce((sum, list) => sum + list.length, 0));
   let at = 0;

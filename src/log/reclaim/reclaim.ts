@@ -1,7 +1,7 @@
 // Reclaims disk space. Files without live records are removed. Files with few live records are rewritten: these records move to
 // an archive, the manifest is updated, and the old files are removed. There is one run at a time, in small steps, so that a sync
-// of the log waits for one step at most. Only files that the full state snapshot covers are touched, and the newest sealed
-// segments are kept for followers.
+// of the log waits for one step at most. Only files that the full state snapshot covers are touched, and none that
+// the register of holds keeps.
 
 import { assert } from "../../lib/assert.ts";
 import type { FileError, Files } from "../disk.ts";
@@ -12,6 +12,7 @@ import type { Manifest } from "../format/manifest.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
+import { isReleased, type LogHolds } from "../holds.ts";
 import type { ArchivePlan, JobResult, WriteArchiveJob } from "../jobs.ts";
 import type { KeyCompactor } from "../keys/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../keys/key-pass.ts";
@@ -45,6 +46,7 @@ export interface ReclaimOptions {
   readonly segmentBytes: number;
   readonly tuning: LogTuning;
   readonly keys: KeyCompactor;
+  readonly holds: LogHolds;
   /** Changes the manifest, and calls `then` when it is durable. */
   readonly changeManifest: (edit: ManifestEdit, then: () => void) => void;
   /** Called with the files that compaction has taken out of the log, to close and delete them. */
@@ -156,10 +158,12 @@ export class Reclaimer {
     const newest = sealed.at(-1)?.sequence;
     const files = `${generation} ${sealed.length} ${newest} ${view.floors.version}`;
     if (!this.#shares.step(sealed, files, view.floors)) return;
-    const seen = `${files} ${this.#baseIndex} ${view.isShort}`;
+    const spareIndex = this.#options.holds.spareIndex();
+    const released = sealed.filter((segment) => isReleased(segment, spareIndex)).length;
+    const seen = `${files} ${this.#baseIndex} ${view.isShort} ${released}`;
     if (seen === this.#settled) return;
     this.#count(sealed);
-    if (!this.#choose(sealed, view)) {
+    if (!this.#choose(sealed, view, spareIndex)) {
       this.#settled = seen;
       this.#isHurried &&= this.wantsBase;
     }
@@ -226,13 +230,14 @@ export class Reclaimer {
   }
 
   /** Starts a compaction of the files that have enough deleted records. Returns false if there are none. */
-  #choose(sealed: readonly LiveSegment[], view: ReclaimView): boolean {
+  #choose(sealed: readonly LiveSegment[], view: ReclaimView, spareIndex: number): boolean {
     const { host, segments, tuning } = this.#options;
-    const { segmentsKept, reclaimPieceBytes } = tuning;
-    const logs = sealed.filter((segment) => segment.kind === "log" && hasEntries(segment));
-    const newest = new Set(segmentsKept === 0 ? [] : logs.slice(-segmentsKept));
+    const { reclaimPieceBytes } = tuning;
     const isFree = (segment: LiveSegment): boolean =>
-      segment.isDerived && !newest.has(segment) && !segment.isRepairing && segment.chain.index > 1;
+      segment.isDerived &&
+      isReleased(segment, spareIndex) &&
+      !segment.isRepairing &&
+      segment.chain.index > 1;
     const isWorthIt = (segment: LiveSegment): boolean =>
       2 * this.#shares.of(segment).keptBytes <= segment.position;
     const baseIndex = this.#baseIndex;

@@ -10,6 +10,7 @@ import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
+import { LogHolds } from "../holds.ts";
 import type { DiskJob } from "../jobs.ts";
 import { KeyCompactor } from "../keys/key-compactor.ts";
 import { archiveOf, type LiveSegment, newSegmentHeader, sealedOf } from "../live-segment.ts";
@@ -44,6 +45,7 @@ export class Upkeep {
   onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
   readonly reclaimer: Reclaimer;
   readonly keys: KeyCompactor;
+  readonly holds: LogHolds;
   /** Number of times since startup that incremental state snapshots were merged into a new full snapshot. */
   merges = 0;
   /** The log's background file jobs that are in progress. */
@@ -94,7 +96,11 @@ export class Upkeep {
     const failed = (error: FileError, segment?: LiveSegment) => this.#jobFailed(error, segment);
     this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed });
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
+    const holds = new LogHolds(segments, this.#tuning, () => this.#isShort);
+    this.holds = holds;
     this.keys = new KeyCompactor({
+      holds,
+      segmentBytes: options.limits.segmentBytes,
       segments,
       clusterId,
       tuning: this.#tuning,
@@ -103,6 +109,7 @@ export class Upkeep {
     });
     this.reclaimer = new Reclaimer({
       keys: this.keys,
+      holds,
       isEnding: () => jobs.isEnding,
       segments,
       host: this.host,
@@ -212,8 +219,12 @@ export class Upkeep {
   /** Takes the next step of compaction, which reclaims disk space. */
   reclaim(nowMs: number, floors: Floors): void {
     const { freeBytes } = this.space;
-    const isShort = freeBytes < 2 * this.#limits.reserveBytes;
-    this.reclaimer.step({ nowMs, floors, freeBytes, isShort });
+    this.reclaimer.step({ nowMs, floors, freeBytes, isShort: this.#isShort });
+  }
+
+  /** Whether the node refuses new records for lack of disk space, or soon will. */
+  get #isShort(): boolean {
+    return this.isFull || this.space.freeBytes < 2 * this.#limits.reserveBytes;
   }
 
   /** The operations that a re-sync, repair or compaction needs to create new files next to those of this log. */

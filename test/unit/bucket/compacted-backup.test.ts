@@ -11,10 +11,11 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";
 
 const INTERVAL_MS = 60_000;
+const HOLD_BYTES = 100_000;
 
 /** A node with its first checkpoint in the bucket, and then two records of one key that wait for their upload. */
 function backedUpNode() {
-  const node = SimNode.ready(simDisk());
+  const node = SimNode.ready(simDisk(), { limits: { holdBytesMax: HOLD_BYTES } });
   const { replica, broker, clock } = node;
   const store = new SimBucket(new Prng(1), clock.monotonicMs);
   const failures: unknown[] = [];
@@ -76,9 +77,16 @@ test.each([0, 1500])(
   },
 );
 
-test("a bucket that is down does not stop compaction", () => {
+test("a bucket that is down holds its entries until they exceed the limit", () => {
   const { node, store } = backedUpNode();
+  const { holds, keys } = node.replica.log;
   store.downUntilMs = Infinity;
+  node.broker.compact();
+  runFor(node, 120_000);
+  expect(keys.probe.records).toBe(0);
+  expect([...holds.all()]).toMatchObject([{ holder: "bucket" }]);
 
-  expect(compact(node)).toBeLessThan(35_000);
+  const other = node.topic("other");
+  for (let i = 0; i < 10; i++) node.produce(other, "x".repeat(HOLD_BYTES / 10));
+  node.until(() => keys.probe.records === 1);
 });

@@ -66,6 +66,7 @@ test("a node id and a list of nodes are enough for a cluster; all other settings
     advertiseUrl: undefined,
     isForwarding: false,
     redirectStatus: 307,
+    absenceMs: 600_000,
     catchUpBytes: 1_073_741_824,
     raftHost: "10.0.0.1",
     bindHost: "10.0.0.1",

@@ -33,6 +33,7 @@ test("without settings, a node listens on 127.0.0.1:1109 and accepts the token d
     hasKnownToken: true,
     segmentBytes: 67_108_864,
     segmentsKept: 2,
+    holdBytesMax: 1 << 30,
     bodyBytesMax: 16_777_216,
     recordBytesMax: 1_048_576,
     writeTimeoutMs: 5000,

@@ -92,7 +92,7 @@ test("every node reclaims the space of the same records, and keeps working", () 
 });
 
 test("a node that misses reclaimed entries is re-synced with files, including archives", () => {
-  const cluster = SimCluster.ready({ limits: LIMITS });
+  const cluster = SimCluster.ready({ limits: { ...LIMITS, holdBytesMax: 0 } });
   const [late] = cluster.followers();
   late.kill();
   const topics = fill(cluster);

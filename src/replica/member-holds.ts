@@ -1,0 +1,45 @@
+// Holds the entries that other members lack, so that a short absence or a long copy does not end in another copy. Every node
+// does so, because each can be the leader when a member returns.
+
+import type { Hold } from "../log/mod.ts";
+import type { Consensus } from "./consensus.ts";
+
+/** The holds of one node's peers. */
+export class MemberHolds {
+  readonly #consensus: Consensus;
+  /** When each member was last connected, or else when this node first knew of it. */
+  #seenMs = new Map<string, number>();
+
+  constructor(consensus: Consensus) {
+    this.#consensus = consensus;
+    consensus.log.holds.add(() => this.#holds());
+  }
+
+  /** Notes which members are connected. Call periodically, before reclaiming. */
+  tick(nowMs: number): void {
+    const { membership, self, transport } = this.#consensus;
+    const seenMs = new Map<string, number>();
+    for (const { nodeId } of membership.members) {
+      if (nodeId === self.nodeId) continue;
+      const { isConnected } = transport.link(nodeId);
+      seenMs.set(nodeId, isConnected ? nowMs : (this.#seenMs.get(nodeId) ?? nowMs));
+    }
+    this.#seenMs = seenMs;
+  }
+
+  *#holds(): Generator<Hold> {
+    const { clock, log, positions, raft, transport, tuning } = this.#consensus;
+    for (const [nodeId, seenMs] of this.#seenMs) {
+      const isLately = clock.monotonicMs() - seenMs < tuning.absenceMsMax;
+      if (!isLately && !transport.link(nodeId).isConnected) continue;
+      const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
+      const index = positions.indexOf(nodeId) + 1;
+      if (progress?.state === "snapshot")
+        yield { holder: "transfer", nodeId, index: progress.nextIndex };
+      // A member that has just installed a copy reports its new position only after it has opened the files.
+      else if (progress !== undefined && index < log.firstIndex)
+        yield { holder: "follower", nodeId, index: progress.nextIndex };
+      else yield { holder: "follower", nodeId, index };
+    }
+  }
+}

@@ -1,0 +1,143 @@
+// What compaction by key reads and writes: that follows what is new, and not the size of the node or a topic's settings.
+
+import { expect, spyOn, test } from "bun:test";
+import { Prng } from "../../../src/lib/prng.ts";
+import { succeed } from "../../../src/lib/result.ts";
+import { planArchive, sourceOf } from "../../../src/log/reclaim/archive-jobs.ts";
+import { stretchesOf } from "../../../src/log/reclaim/stretches.ts";
+import { SimNode, simDisk } from "../../support/sim/node.ts";
+import { runFor } from "../../support/sim/tiered-node.ts";
+
+const SEGMENT_BYTES = 4 << 20;
+/** As in production, time pays for a segment in 512 s, and a promise may owe eight of them. */
+const LIMITS = {
+  segmentBytes: SEGMENT_BYTES,
+  slabBytes: 1 << 20,
+  tailBytes: 1 << 21,
+  keyDebtBytesPerSecond: SEGMENT_BYTES / 512,
+  keyDebtBytesMax: 8 * SEGMENT_BYTES,
+};
+const LARGE = "x".repeat(500_000);
+
+function compacted(node: SimNode, name: string, settings: Record<string, string> = {}) {
+  const topic = node.topic(name);
+  const all = new Map(Object.entries({ "cleanup.policy": "compact", ...settings }));
+  node.good(node.broker.configureTopics([{ name, changesOf: () => succeed(all) }]));
+  return topic;
+}
+
+/** The bytes that a node's background work reads and writes during `run`. */
+function costOf({ disk }: SimNode, run: () => void) {
+  using reads = spyOn(disk.files, "read");
+  using writes = spyOn(disk.files, "write");
+  run();
+  return {
+    read: reads.mock.results.reduce((sum, { value }) => sum + (value as number), 0),
+    written: writes.mock.calls.reduce((sum, [, , bytes]) => sum + bytes.length, 0),
+  };
+}
+
+function compactAll(node: SimNode) {
+  const { probe } = node.replica.log.keys;
+  const { passes } = probe;
+  node.broker.compact();
+  node.until(() => probe.passes > passes);
+  runFor(node, 5000);
+}
+
+test("one small record costs nothing until it is a day old", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const table = compacted(node, "table", { "segment.ms": "1000" });
+  for (let i = 0; i < 20; i++) node.produce(table, "v", { key: `k${i}` });
+  compactAll(node);
+  const { probe } = node.replica.log.keys;
+  const { passes } = probe;
+
+  node.produce(table, "new", { key: "k0" });
+  const cost = costOf(node, () => {
+    runFor(node, 5000);
+    node.clock.pass(23 * 3_600_000);
+    runFor(node, 5000);
+  });
+  expect(cost.written).toBeLessThan(10_000);
+  expect(probe.passes).toBe(passes);
+
+  node.clock.pass(3_600_000);
+  runFor(node, 5000);
+  expect(probe.passes).toBe(passes + 1);
+});
+
+test.each([
+  ["segment.ms", 1],
+  ["max.compaction.lag.ms", 9],
+])("a tiny %s seals at most %d segments in ten minutes", (name, sealsMax) => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const table = compacted(node, "table", { [name]: "100" });
+  for (let second = 0; second < 600; second += 2) {
+    node.produce(table, `${second}`, { key: "k" });
+    runFor(node, 2000);
+  }
+  const { probe, keys } = node.replica.log;
+  expect(probe.rolls).toBeLessThanOrEqual(sealsMax);
+  expect(keys.probe.records).toBeGreaterThan(0);
+});
+
+test("a timed pass reads neither other compacted topics nor the records between its own", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const [other, plain] = [compacted(node, "other"), node.topic("plain")];
+  const table = compacted(node, "table");
+  for (let i = 0; i < 20; i++) {
+    node.produce(other, LARGE, { key: `k${i}` });
+    node.produce(plain, LARGE);
+    node.produce(table, "v", { key: `k${i}` });
+  }
+  compactAll(node);
+  const strict = new Map([["max.compaction.lag.ms", "100"]]);
+  node.good(node.broker.configureTopics([{ name: "table", changesOf: () => succeed(strict) }]));
+  const { probe } = node.replica.log.keys;
+  const { passes } = probe;
+
+  node.produce(table, "v", { key: "one more" });
+  const { read } = costOf(node, () => node.until(() => probe.passes > passes));
+
+  expect(read).toBeLessThan((40 * LARGE.length) / 4);
+});
+
+test.each([1, 2, 3, 4, 5, 6])(
+  "the index leads to the chunks that a whole scan finds, seed %d",
+  (seed) => {
+    const prng = new Prng(seed);
+    const pointSpacingBytes = [1, 700, 5000][seed % 3] as number;
+    const limits = {
+      segmentBytes: 1 << 16,
+      slabBytes: 1 << 15,
+      segmentsKept: 0,
+      pointSpacingBytes,
+    };
+    const node = SimNode.ready(simDisk(), { limits });
+    const [topic, gone] = [node.topic("t", 6), node.topic("gone")];
+    for (let i = 0; i < 300; i++) {
+      for (let left = prng.below(3); left > 0; left--)
+        node.send(topic, "x".repeat(prng.below(300)), { partition: prng.below(1 + prng.below(6)) });
+      node.produce(i < 150 ? gone : topic, "y".repeat(800));
+    }
+    node.good(node.broker.deleteTopic("gone"));
+    node.broker.compact();
+    runFor(node, 3000);
+    const sealed = node.replica.log.segments.all().filter(({ isDerived }) => isDerived);
+    expect(new Set(sealed.map(({ kind }) => kind))).toEqual(new Set(["archive", "log"]));
+
+    for (const file of sealed)
+      for (let i = 0; i < 20; i++) {
+        const floors = [...file.index.ranges()]
+          .filter(() => prng.chance(0.5))
+          .flatMap(({ key, nextOffset }) => [key, prng.below(nextOffset)]);
+        const source = sourceOf(file, node.replica.self.clusterId);
+        const job = { kind: "plan_archive", source, floors: Float64Array.from(floors) } as const;
+        const stretches = stretchesOf(file, floors, Infinity);
+        expect(planArchive(node.disk.files, { ...job, stretches })).toEqual(
+          planArchive(node.disk.files, job),
+        );
+      }
+  },
+);

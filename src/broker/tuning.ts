@@ -25,6 +25,10 @@ export interface BrokerTuning {
   readonly keyChangesBytes: number;
   /** Maximum number of ranges of log entries in which the changes of one namespace are known to lie. At least 4. */
   readonly changeRangesMax: number;
+  /** The log keeps the changes that a watch has asked for, or would get, for one to two times this many milliseconds. */
+  readonly watchHoldMs: number;
+  /** Most namespaces whose watches hold the log. */
+  readonly watchHoldsMax: number;
 
   // -- thresholds for protecting idempotency keys from eviction
   /** When the idempotency key table is full, its oldest 1 / `leavingKeysShare` counts as close to eviction. At least 4. */
@@ -155,6 +159,9 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   keyEntryBytesMax: 4 << 20,
   keyChangesBytes: 1 << 20,
   changeRangesMax: 128,
+  // Longer than the time between two keep-alives, and less than half of the time that a pass of compaction waits.
+  watchHoldMs: 20_000,
+  watchHoldsMax: 10_000,
 
   leavingKeysShare: 16,
   leavingKeysPerLookMax: 20_000,

@@ -82,6 +82,8 @@ const BROKER: Choices<BrokerTuning> = {
   keyEntryBytesMax: [],
   keyChangesBytes: [1, 2000],
   changeRangesMax: [4, 8],
+  watchHoldMs: [0, 200],
+  watchHoldsMax: [1],
 
   leavingKeysShare: [4],
   leavingKeysPerLookMax: [1, 5],

@@ -1,7 +1,7 @@
 // Reads the changes to a key-value namespace from the log, entry by entry, so that a client can resume at a log index
 // without missing a change. Entries that are known not to change the namespace are not read.
 
-import type { EntrySpan } from "../../log/mod.ts";
+import type { EntrySpan, Hold } from "../../log/mod.ts";
 import { COMMAND, type CommandCursor } from "../../model/command-codec.ts";
 import { KvReader } from "../../model/kv-codec.ts";
 import { removedNamespacesIn } from "../../model/removed-namespaces.ts";
@@ -10,6 +10,7 @@ import type { BrokerTuning } from "../tuning.ts";
 import { ChangeRanges } from "./change-ranges.ts";
 import { type FormerId, FormerIds, REMOVALS } from "./former-ids.ts";
 import { forEachCommand } from "./span-commands.ts";
+import { WatchPositions } from "./watch-positions.ts";
 
 /** One change to one key of the key-value store, as read from the log. */
 export interface KeyChange {
@@ -40,12 +41,26 @@ export class KeyChanges {
   readonly #reader = new KvReader();
   readonly #ranges: ChangeRanges;
   readonly #formerIds: FormerIds;
+  readonly #watches: WatchPositions;
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#tuning = tuning;
     this.#ranges = new ChangeRanges(replica.appliedIndex + 1, tuning.changeRangesMax);
     this.#formerIds = new FormerIds(replica, this.#ranges, tuning);
+    this.#watches = new WatchPositions(tuning);
+    replica.log.holds.add(() => this.#holds());
+  }
+
+  /** For each watched namespace, the first entry in which it may have changed since a watch's position. */
+  *#holds(): Generator<Hold> {
+    const { clock, kv } = this.#replica;
+    for (const [namespace, from] of this.#watches.all(clock.monotonicMs())) {
+      const id = kv.namespace(namespace)?.id;
+      const [index] = id === undefined ? [] : (this.#ranges.next(id, from) ?? []);
+      if (this.#removedUntil(namespace) >= from) yield { holder: "watch", index: from };
+      else if (index !== undefined) yield { holder: "watch", index };
+    }
   }
 
   /** Notes that the log entry at `index` has changed or removed a namespace. */
@@ -57,6 +72,10 @@ export class KeyChanges {
 
   /** Returns a page of the applied key changes from log index `from` on, and the index at which to continue. */
   read(namespace: string, from: number): KeyChangesFound | Promise<KeyChangesFound> {
+    const { appliedIndex, clock, log } = this.#replica;
+    // A position that the log lacks would hide those of the namespace's other watches.
+    const position = from < log.firstIndex ? appliedIndex + 1 : from;
+    this.#watches.note(namespace, position, clock.monotonicMs());
     const until = this.#removedUntil(namespace);
     if (until === 0 || until < from) return this.#readPresent(namespace, from);
     const go = (id: FormerId): KeyChangesFound | Promise<KeyChangesFound> => {

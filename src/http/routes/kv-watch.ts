@@ -55,7 +55,7 @@ function open(
   const crowded = services.longPolls.refusal;
   if (crowded !== undefined) return fail(crowded);
   const begin = (found: KeyChangesFound): Outcome => {
-    const isGone = from.value < found.firstIndex && found.firstIndex > 1;
+    const isGone = isMissing(found, from.value);
     if (isGone && !isFromStart) return fail(removed(from.value, found.firstIndex));
     if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));
     // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
@@ -79,6 +79,10 @@ function firstBatch(
   if (/^\d{1,15}$/.test(lastId)) return succeed(Number(lastId) + 1);
   return fail(invalidParameter("Last-Event-ID", lastId, "must be a batch_id"));
 }
+
+/** Whether the namespace may have changed in entries from `from` on that the log no longer has. */
+const isMissing = ({ firstIndex, nextIndex }: KeyChangesFound, from: number): boolean =>
+  from < firstIndex && nextIndex === from;
 
 const removed = (from: number, firstIndex: number): Refusal =>
   refuse(
@@ -150,8 +154,7 @@ class Watch implements StreamSource {
     const found = await reading.run(() =>
       broker.keyChanges(this.#asked.namespace, this.#nextIndex),
     );
-    if (this.#nextIndex < found.firstIndex && found.nextIndex === this.#nextIndex)
-      return this.end("offset_out_of_range");
+    if (isMissing(found, this.#nextIndex)) return this.end("offset_out_of_range");
     const hasMore = found.nextIndex > this.#nextIndex;
     this.#nextIndex = found.nextIndex;
     const piece = reading.count(() => this.#pieceOf(found.changes));

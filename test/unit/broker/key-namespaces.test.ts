@@ -156,7 +156,9 @@ test.each([1, 2, 3, 4, 5, 6])(
     const prng = new Prng(seed);
     const options: SimNodeOptions = {
       limits: { segmentBytes: 1 << 18, slabBytes: 1 << 13, tailBytes: 1 << 15 },
-      tuning: { broker: { tombstonesMin: 0, keyChangesBytes: 512, changeRangesMax: 4 } },
+      tuning: {
+        broker: { tombstonesMin: 0, keyChangesBytes: 512, changeRangesMax: 4, watchHoldMs: 0 },
+      },
     };
     let node = SimNode.ready(simDisk(seed), options);
     const highest = new Map<string, number>();

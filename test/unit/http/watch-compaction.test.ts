@@ -37,7 +37,7 @@ test("a position before the log's start is good if the namespace has not changed
     text += Buffer.from(piece).toString();
     if (text.includes("event: ")) break;
   }
-  expect(text).toContain('"value":"new"');
+  expect(text).toContain(`"value":"${btoa("new")}"`);
 });
 
 test.each([

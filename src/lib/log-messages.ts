@@ -80,6 +80,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
     "A peer has lost its data and waits for its old cluster: it will not form a new one",
   peer_message_malformed: "Ignored a malformed message from a peer",
   peer_refused: "This node refused a connection with a peer",
+  peer_send_refused:
+    "Dropped a message to a peer, because too much is unsent: it is sent again later",
   peer_unreachable: "Cannot reach a peer",
   peer_went_back: "A peer lacks log entries that it has acknowledged: its data is an old copy",
   query_failed: "A query failed with an internal error",

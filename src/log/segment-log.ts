@@ -21,7 +21,7 @@ import {
   SEGMENT_DATA_START,
 } from "./format/segment.ts";
 import { ArchiveRepair } from "./healing/archive-repair.ts";
-import { IncomingFiles } from "./healing/incoming-files.ts";
+import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
 import type { LogHolds } from "./holds.ts";
 import type { KeyCompactor } from "./keys/key-compactor.ts";
@@ -462,9 +462,9 @@ export class SegmentLog {
     this.#upkeep.scrubber.next();
   }
 
-  /** Verifies the base snapshot in the background, because another node could not use it. */
-  scrubBase(): void {
-    this.#upkeep.scrubber.base();
+  /** Verifies the named files in the background, because another node could not use them. */
+  scrubFiles(names: readonly string[]): void {
+    this.#upkeep.scrubber.suspect(names);
   }
 
   /** Whether a damaged segment may be repaired now. */
@@ -550,8 +550,8 @@ export class SegmentLog {
   }
 
   /** Begins to receive a snapshot from a peer. Its files are stored next to those of this log. */
-  receive(offer: OfferedFiles, begun: () => void): IncomingFiles {
-    return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun);
+  receive(offer: OfferedFiles, origin: Origin, begun: () => void): IncomingFiles {
+    return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun, origin);
   }
 
   /** Replaces the files of this log by a snapshot received from a peer. This log object must not be used afterwards. Blocks. */

@@ -30,6 +30,8 @@ export const FEATURE = {
   keyCompaction: 3,
   /** Feature: empty namespaces are removed (`namespaceRemoved`), and idempotency keys of changes of keys name their namespace. */
   namespaceRemoval: 4,
+  /** Feature: the list of a snapshot's files is sent in pieces (the control message `listPiece`). The levels of the two nodes decide. */
+  listPieces: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -48,6 +48,8 @@ export class Consensus {
   proposedIndex = 0;
   readonly #effects: RaftEffects;
   readonly #requestTurn: RequestTurn;
+  /** By peer: when a refused message was last reported. */
+  readonly #refusedMs = new Map<string, number>();
   #hardState: HardState;
   #isTurnRequested = false;
 
@@ -133,7 +135,7 @@ export class Consensus {
       this.#saveState();
     }
     for (const message of ready.messages)
-      this.transport.send(message.to, "urgent", [encodeRaft(message, this.clock.wallMs())]);
+      this.send(message.to, message.kind, "urgent", [encodeRaft(message, this.clock.wallMs())]);
     for (const { context, index } of ready.reads ?? []) {
       this.#effects.confirmRead(context, index);
       this.wantTurn();
@@ -158,8 +160,22 @@ export class Consensus {
   }
 
   /** Sends a peer a control message: one that is not part of Raft. */
-  sendControl(to: string, message: ControlMessage): void {
-    this.transport.send(to, "urgent", [encodeControl(message, this.clock.wallMs())]);
+  sendControl(to: string, message: ControlMessage, isBulk = false): void {
+    const bytes = encodeControl(message, this.clock.wallMs());
+    const priority = isBulk || bytes.length > this.tuning.urgentBytesMax ? "bulk" : "urgent";
+    this.send(to, message.kind, priority, [bytes]);
+  }
+
+  /** Sends a message that a timeout repeats if it is lost. Warns if the queue of a connected peer refuses it. */
+  send(to: string, kind: string, priority: "urgent" | "bulk", parts: readonly Uint8Array[]): void {
+    if (this.transport.send(to, priority, parts)) return;
+    const { isConnected, unsentBytes } = this.transport.link(to);
+    const now = this.clock.monotonicMs();
+    const lastMs = this.#refusedMs.get(to) ?? Number.NEGATIVE_INFINITY;
+    if (!isConnected || now - lastMs < this.tuning.refusedWarnMs) return;
+    this.#refusedMs.set(to, now);
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    this.logger.warn("peer_send_refused", { node: to, kind, bytes, unsent_bytes: unsentBytes });
   }
 
   /** Schedules a turn (one iteration of the replica's loop). Further calls before it begins have no effect. */

@@ -19,6 +19,17 @@ const HEAD_BYTES = 16;
 const PIECE_HEAD_BYTES = 24;
 const RECORDS_HEAD_BYTES = 16;
 
+/** A piece of the list of a snapshot's files: `text` is at `position` of the `length` characters of its JSON. From level 4 on. */
+export interface ListPiece {
+  readonly kind: "listPiece";
+  readonly index: number;
+  /** The id of the whole list (`listOf`). */
+  readonly list: number;
+  readonly position: number;
+  readonly length: number;
+  readonly text: string;
+}
+
 /** Control messages between nodes: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
 export type ControlMessage =
   /** A node without a cluster reports its configured node list to its peers. */
@@ -26,11 +37,14 @@ export type ControlMessage =
   /** A member tells the cluster's id and membership to a node that does not know them. */
   | { readonly kind: "form"; readonly clusterId: string; readonly membership: Membership }
   /** The control messages of a snapshot transfer (`file-transfer.ts`). */
-  | { readonly kind: "wantFiles"; readonly index: number }
+  | { readonly kind: "wantFiles"; readonly index: number; readonly position: number }
+  | ListPiece
   | { readonly kind: "files"; readonly offer: OfferedFiles }
   | {
       readonly kind: "wantPiece";
       readonly index: number;
+      /** The id of the list that `file` refers to. Nodes of 0.3.0 send none. */
+      readonly list?: number | undefined;
       readonly file: number;
       readonly position: number;
     }
@@ -50,7 +64,13 @@ export type ControlMessage =
     }
   /** The reply to `wantRecords` from a node that has compacted further than the asking one. From level 3 on. */
   | { readonly kind: "lacksTombstones"; readonly index: number }
-  | { readonly kind: "filesEnded"; readonly index: number; readonly isInstalled: boolean }
+  | {
+      readonly kind: "filesEnded";
+      readonly index: number;
+      readonly isInstalled: boolean;
+      /** The receiver's name of a file that has failed its verification at the sender of this message. Nodes of 0.3.0 send none. */
+      readonly rejected?: string | undefined;
+    }
   /** Control message: the sender's disk is full, so it should not become the leader for a while. */
   | { readonly kind: "full" }
   /** The address of the sender's Kafka listener, for the leader. Sent only from feature level 3 on. */
@@ -216,6 +236,10 @@ type Said = {
     | "index"
     | "lastIndex"
     | "offer"
+    | "list"
+    | "length"
+    | "text"
+    | "rejected"
     | "file"
     | "position"
     | "isInstalled"
@@ -244,8 +268,18 @@ function parseControl(text: string): ControlMessage | undefined {
   }
 }
 
+/** Parses the list of a snapshot's files; undefined when it is malformed. Never throws. */
+export function parseOffer(text: string): OfferedFiles | undefined {
+  try {
+    const offer: unknown = JSON.parse(text);
+    return isOffer(offer) ? offer : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 function readControl(said: Said): ControlMessage | undefined {
-  const { kind, nodes, isBootstrap, clusterId, index, offer, file, position } = said;
+  const { kind, nodes, isBootstrap, clusterId, index, offer, list, file, position } = said;
   switch (kind) {
     case "empty":
       return typeof nodes === "string" && typeof isBootstrap === "boolean"
@@ -258,12 +292,21 @@ function readControl(said: Said): ControlMessage | undefined {
         : undefined;
     }
     case "wantFiles":
-      return isCount(index) ? { kind, index } : undefined;
+      return isCount(index)
+        ? { kind, index, position: isCount(position) ? position : 0 }
+        : undefined;
+    case "listPiece": {
+      const { length, text } = said;
+      const isPlaced = isCount(index) && isCount(list) && isCount(position) && isCount(length);
+      return isPlaced && typeof text === "string"
+        ? { kind, index, list, position, length, text }
+        : undefined;
+    }
     case "files":
       return isOffer(offer) ? { kind, offer } : undefined;
     case "wantPiece":
       return isCount(index) && isCount(file) && isCount(position)
-        ? { kind, index, file, position }
+        ? { kind, index, list: isCount(list) ? list : undefined, file, position }
         : undefined;
     case "wantEntries":
       return isCount(index) && isCount(said.lastIndex)
@@ -312,8 +355,12 @@ function readControl(said: Said): ControlMessage | undefined {
       return isVitals(said.vitals) ? { kind, vitals: said.vitals } : undefined;
     case "full":
       return { kind };
-    case "filesEnded":
-      return isCount(index) ? { kind, index, isInstalled: said.isInstalled === true } : undefined;
+    case "filesEnded": {
+      const rejected = typeof said.rejected === "string" ? said.rejected : undefined;
+      return isCount(index)
+        ? { kind, index, isInstalled: said.isInstalled === true, rejected }
+        : undefined;
+    }
     default:
       return undefined;
   }

@@ -92,6 +92,14 @@ export interface ReplicaTuning {
   readonly appendsPerTurnMax: number;
   /** Maximum number of snapshot file pieces that a follower requests at a time during a re-sync. */
   readonly piecesUnderWayMax: number;
+  /** Size of the pieces in which the list of a snapshot's files is sent. */
+  readonly listPieceBytes: number;
+  /** Number of a snapshot's files, besides the base, that the leader keeps open for one follower. */
+  readonly offeredOpenMax: number;
+  /** Milliseconds between two warnings about messages to one peer that its send queue has refused. */
+  readonly refusedWarnMs: number;
+  /** A larger control message is sent as bulk: the urgent queue refuses what exceeds its size, and heartbeats would wait for it. */
+  readonly urgentBytesMax: number;
   /** Milliseconds after which a missing piece of a snapshot file is requested again. */
   readonly pieceAgainMs: number;
   /** Milliseconds after which the leader repeats a snapshot offer to a follower that requests no files. */
@@ -160,6 +168,10 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   appendBytes: 512 << 10,
   appendsPerTurnMax: 16,
   piecesUnderWayMax: 8,
+  listPieceBytes: 256 << 10,
+  offeredOpenMax: 1024,
+  refusedWarnMs: 10_000,
+  urgentBytesMax: 64 << 10,
   pieceAgainMs: 2000,
   offerAgainMs: 3000,
   // Snapshot files cost a follower less than log entries: it only writes the files, but must also apply entries.

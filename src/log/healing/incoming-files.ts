@@ -7,7 +7,7 @@ import type { FileError, Files } from "../disk.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
 import { encodeManifest, endOf, type Manifest } from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
-import { CHAIN_START, type ChainEnd } from "../format/segment.ts";
+import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 import { beforeIn, filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
 import { withoutGap } from "../recovery/files.ts";
@@ -26,6 +26,14 @@ export interface FileSetHost {
   noteIncoming(sequences: readonly number[], then: () => void): void;
 }
 
+/** Where a snapshot comes from. */
+export interface Origin {
+  /** Identifies the sender's data directory, in which no two listed files ever have the same sequence number. */
+  readonly source: string;
+  /** The files of an earlier transfer. Those that the snapshot has too are taken over, and the others are removed. */
+  readonly earlier: IncomingFiles | undefined;
+}
+
 /** The log files that are being received from a peer's snapshot or from a backup. */
 export class IncomingFiles {
   readonly offer: OfferedFiles;
@@ -33,16 +41,55 @@ export class IncomingFiles {
   readonly #host: FileSetHost;
   readonly #clusterId: string;
   readonly #sequences: readonly number[];
+  /** By file: a text that is equal only for files which can stand in for each other. */
+  readonly #identities: readonly string[];
   readonly #created = new Set<number>();
+  readonly #verified = new Set<number>();
+  /** Whether the files were removed, or belong to a later transfer. */
+  #isOver = false;
 
   /** @param begun Called once the manifest lists the incoming files as incomplete. From then on they may be written. */
-  constructor(offer: OfferedFiles, host: FileSetHost, clusterId: string, begun: () => void) {
+  constructor(
+    offer: OfferedFiles,
+    host: FileSetHost,
+    clusterId: string,
+    begun: () => void,
+    origin?: Origin,
+  ) {
     this.offer = offer;
     this.files = filesOf(offer);
     this.#host = host;
     this.#clusterId = clusterId;
-    this.#sequences = host.allocate(this.files.length);
-    host.noteIncoming(this.#sequences, begun);
+    this.#identities = identitiesOf(offer, origin?.source ?? "");
+    const kept = origin?.earlier === undefined ? [] : origin.earlier.#handOver(this.#identities);
+    const fresh: number[] = [];
+    this.#sequences = this.files.map((_, file) => {
+      if (kept[file]?.isVerified === true) this.#verified.add(file);
+      if (kept[file] === undefined) fresh.push(...host.allocate(1));
+      return kept[file]?.sequence ?? fresh.at(-1) ?? 0;
+    });
+    host.noteIncoming(fresh, begun);
+  }
+
+  /** Gives up the files with these identities, and removes all others. */
+  #handOver(
+    identities: readonly string[],
+  ): readonly ({ readonly sequence: number; readonly isVerified: boolean } | undefined)[] {
+    const left = new Map(this.#identities.map((identity, file) => [identity, file]));
+    const kept = identities.map((identity) => {
+      const file = left.get(identity);
+      left.delete(identity);
+      if (file === undefined) return undefined;
+      return { sequence: this.#sequences[file] ?? 0, isVerified: this.#verified.has(file) };
+    });
+    const taken = new Set(kept.map((file) => file?.sequence));
+    this.#end(this.#sequences.filter((sequence) => !taken.has(sequence)));
+    return kept;
+  }
+
+  /** Whether a file is complete, synced and verified, and has its index. */
+  isVerified(file: number): boolean {
+    return this.#verified.has(file);
   }
 
   /** The name under which this node stores a file of a received snapshot, given the file's position in the sender's list. */
@@ -68,53 +115,53 @@ export class IncomingFiles {
     this.#host.run({ kind: "write_piece", name: this.nameOf(file), position, bytes, isNew }, done);
   }
 
-  /**
-   * Syncs and verifies all received snapshot files, and writes each segment's index and file of state changes. If `done`
-   * gets an error, the files are unusable.
-   */
-  verify(done: (error: FileError | undefined) => void): void {
-    const next = (file: number, chain: ChainEnd): void => {
-      const { segments, archives } = this.offer;
-      const segment = segments[file];
-      const archive = archives[file - segments.length];
-      const sequence = this.#sequences[file];
-      if (sequence === undefined) {
-        done(undefined);
-        return;
-      }
-      const end = segment === undefined ? chain : endOf(segment);
-      const clusterId = this.#clusterId;
-      const job: DiskJob =
-        archive !== undefined
-          ? { kind: "derive_archive", sequence, clusterId, validBytes: archive.validBytes }
-          : segment === undefined
-            ? { kind: "verify_base", name: this.nameOf(file) }
-            : {
-                kind: "derive_segment",
-                sequence,
-                salt: segment.salt,
-                clusterId,
-                validBytes: segment.validBytes,
-                chain: beforeIn(this.offer, segment, chain),
-                lastIndex: segment.lastIndex,
-              };
-      this.#host.run({ kind: "sync_file", name: this.nameOf(file) }, (error) => {
-        if (error !== undefined) done(error);
-        else
-          this.#host.run(job, (failed) => {
-            if (failed === undefined) next(file + 1, end);
-            else done(failed);
-          });
-      });
-    };
-    next(0, CHAIN_START);
+  /** Syncs and verifies a complete file, and writes its index and its file of state changes. */
+  verifyFile(file: number, done: (error: FileError | undefined) => void): void {
+    this.#host.run({ kind: "sync_file", name: this.nameOf(file) }, (error) => {
+      if (this.#isOver) return;
+      if (error !== undefined) done(error);
+      else
+        this.#host.run(this.#verifyJob(file), (failed) => {
+          if (failed === undefined) this.#verified.add(file);
+          done(failed);
+        });
+    });
+  }
+
+  #verifyJob(file: number): DiskJob {
+    const { segments, archives } = this.offer;
+    const own = { sequence: this.#sequences[file] ?? 0, clusterId: this.#clusterId };
+    const archive = archives[file - segments.length];
+    if (archive !== undefined)
+      return { kind: "derive_archive", ...own, validBytes: archive.validBytes };
+    const [segment, previous] = [segments[file], segments[file - 1]];
+    if (segment === undefined) return { kind: "verify_base", name: this.nameOf(file) };
+    const { salt, validBytes, lastIndex } = segment;
+    const chain = beforeIn(
+      this.offer,
+      segment,
+      previous === undefined ? CHAIN_START : endOf(previous),
+    );
+    return { kind: "derive_segment", ...own, salt, validBytes, chain, lastIndex };
+  }
+
+  /** Verifies the files from `file` on, one after the other. If `done` gets an error, the files are unusable. */
+  verify(done: (error: FileError | undefined) => void, file = 0): void {
+    if (file >= this.files.length) done(undefined);
+    else
+      this.verifyFile(file, (error) =>
+        error === undefined ? this.verify(done, file + 1) : done(error),
+      );
   }
 
   /** Abandons the snapshot transfer and deletes the files received so far. */
   discard(): void {
-    const names = this.#sequences.flatMap((sequence) =>
-      FILE_KINDS.map((kind) => fileName(sequence, kind)),
-    );
+    this.#end(this.#sequences);
+  }
+
+  #end(removed: readonly number[]): void {
+    this.#isOver = true;
+    const names = removed.flatMap((sequence) => FILE_KINDS.map((kind) => fileName(sequence, kind)));
     this.#host.run({ kind: "remove_files", names }, () => undefined);
   }
 
@@ -123,6 +170,7 @@ export class IncomingFiles {
    * start treats all entries in these files as committed. Blocks; the old log must not be in use.
    */
   install(files: Files): void {
+    assert(this.#verified.size === this.files.length, "Only verified files may be installed");
     const { manifest } = this.#host;
     const { segments, archives, compacted, base, clean } = this.offer;
     const sequenceOf = (file: number): number => this.#sequences[file] ?? 0;
@@ -156,6 +204,17 @@ export class IncomingFiles {
     files.syncDirectory();
   }
 }
+
+/**
+ * The chain of checksums proves a segment's entries, whoever has sent it. Nothing like it covers which records an archive
+ * has, so an archive or a base counts as the same only if it is the same file of the same data directory.
+ */
+const identitiesOf = ({ segments, archives, base }: OfferedFiles, source: string): string[] => [
+  ...segments.map(({ salt, validBytes, firstIndex, lastIndex, lastChecksum }) =>
+    [salt, validBytes, firstIndex, lastIndex, lastChecksum].join(),
+  ),
+  ...[...archives, ...(base === null ? [] : [base])].map((file) => source + JSON.stringify(file)),
+];
 
 /** Computes the checksum that is sent with each piece of a file in a snapshot transfer. */
 export const pieceChecksum = (bytes: Uint8Array): number => crc32(bytes);

@@ -2,7 +2,8 @@
 
 import type { FileError } from "../disk.ts";
 import { fileName } from "../format/files.ts";
-import type { LiveSegment } from "../live-segment.ts";
+import type { DiskJob } from "../jobs.ts";
+import { type LiveSegment, nameOf } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
@@ -12,6 +13,8 @@ export class Scrubber {
   /** Number of files that the background scrub has verified since startup. */
   count = 0;
   #isBusy = false;
+  /** Names of the files that are verified before any other. */
+  readonly #suspects = new Set<string>();
   readonly #segments: SegmentSet;
   readonly #clusterId: string;
   readonly #jobs: DiskJobs;
@@ -43,39 +46,57 @@ export class Scrubber {
       .all()
       .filter(({ isDerived, isDamaged }) => isDerived && !isDamaged);
     const segment = derived[this.count % (derived.length + 1)];
-    if (segment === undefined) {
-      this.base();
-      return;
-    }
-    this.#isBusy = true;
-    const { sequence, salt, position: validBytes, previous: chain, chain: end } = segment;
-    const file = { sequence, clusterId: this.#clusterId, validBytes };
-    const log = { kind: "verify_segment", ...file, salt, chain, lastIndex: end.index } as const;
-    const archive = { kind: "verify_archive", ...file } as const;
-    this.#jobs.run(segment.kind === "log" ? log : archive, (error) => {
-      this.#isBusy = false;
+    this.#verify(segment, () => {
       this.count += 1;
-      // The segment may have been replaced while the scrub job verified it.
-      if (error === undefined || !this.#segments.all().includes(segment)) return undefined;
-      return this.#failed(error, segment);
     });
   }
 
-  /**
-   * Verifies the full state snapshot, unless another file is being verified. A damaged snapshot stops the node: no other file contains the
-   * state at its index, and it cannot be used to re-sync another node.
-   */
-  base(): void {
+  /** Verifies the named files as soon as possible, one after the other. Ignores those that the log does not use. */
+  suspect(names: readonly string[]): void {
+    for (const name of names) this.#suspects.add(name);
+    for (const name of this.#suspects) {
+      if (this.#isBusy || this.#jobs.isEnding) return;
+      this.#suspects.delete(name);
+      const segment = this.#segments.all().find((live) => nameOf(live) === name);
+      if (name === this.#baseName) this.#verify(undefined);
+      else if (segment?.isDerived === true && !segment.isDamaged) this.#verify(segment);
+    }
+  }
+
+  get #baseName(): string | undefined {
     const { base } = this.#manifest.current;
-    if (this.#isBusy) return;
-    this.count += 1;
-    if (base === null) return;
+    return base === null ? undefined : fileName(base.sequence, "base");
+  }
+
+  /**
+   * Verifies a segment or archive, or else the full state snapshot. A damaged snapshot stops the node: no other file contains
+   * the state at its index, and it cannot be used to re-sync another node.
+   */
+  #verify(segment: LiveSegment | undefined, then: () => void = () => undefined): void {
+    const name = segment === undefined ? this.#baseName : nameOf(segment);
+    if (name === undefined) {
+      then();
+      return;
+    }
     this.#isBusy = true;
-    this.#jobs.run({ kind: "verify_base", name: fileName(base.sequence, "base") }, (error) => {
+    const job =
+      segment === undefined ? { kind: "verify_base" as const, name } : this.#jobFor(segment);
+    this.#jobs.run(job, (error) => {
       this.#isBusy = false;
-      // Ignore a failed verification if a newer state snapshot has replaced the verified one in the meantime.
-      if (error === undefined || this.#manifest.current.base !== base) return undefined;
-      return this.#failed(error);
+      then();
+      // The file may have been replaced while the job verified it.
+      const isUsed = segment === undefined ? name === this.#baseName : this.#segments.has(segment);
+      if (error !== undefined && isUsed) this.#failed(error, segment);
+      this.suspect([]);
+      return undefined;
     });
+  }
+
+  #jobFor(segment: LiveSegment): DiskJob {
+    const { sequence, salt, position: validBytes, previous: chain, chain: end } = segment;
+    const file = { sequence, clusterId: this.#clusterId, validBytes };
+    return segment.kind === "log"
+      ? { kind: "verify_segment", ...file, salt, chain, lastIndex: end.index }
+      : { kind: "verify_archive", ...file };
   }
 }

@@ -1,13 +1,14 @@
-// Re-syncs a node with a snapshot (whole log files) when it lacks too much of the log to get it entry by entry. The
-// receiver asks for the files piece by piece, a few pieces at a time. An interrupted transfer therefore continues where it
-// stopped, and a transfer overloads neither the receiver's disk nor the leader.
+// Re-syncs a node with a snapshot (whole log files) when it lacks too much of the log to get it entry by entry: the leader's
+// side. The receiver (`file-receiver.ts`) asks for everything piece by piece. An interrupted transfer therefore continues
+// where it stopped, and a transfer overloads neither the receiver's disk nor the leader.
 
+import { encodeText } from "../../lib/bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import {
   type Disk,
   type DiskFile,
+  FileError,
   filesOf,
-  type IncomingFiles,
   type OfferedFiles,
   pieceChecksum,
   type SegmentLog,
@@ -16,18 +17,22 @@ import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
 /** Size of the pieces in which snapshot files are transferred. Sender and receiver must use the same value. */
-const PIECE_BYTES = 256 << 10;
+export const PIECE_BYTES = 256 << 10;
+
+/** The list of a snapshot's files as JSON, and its id. Two snapshots up to the same index can consist of different files. */
+export function listOf(offer: OfferedFiles): { readonly id: number; readonly text: string } {
+  const text = JSON.stringify(offer);
+  return { id: pieceChecksum(encodeText(text)), text };
+}
 
 /** Dependencies of both the sender and the receiver of a snapshot's files. */
-interface TransferOptions {
+export interface TransferOptions {
   readonly tuning: ReplicaTuning;
-  readonly disk: Disk;
   readonly log: SegmentLog;
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly sendControl: (to: string, message: ControlMessage) => void;
-  /** Sends a peer a piece of a snapshot file. Returns false if the send queue is full. */
-  readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
+  readonly committedIndex: () => number;
 }
 
 /** Identifies a piece of a file in a snapshot transfer. */
@@ -41,13 +46,26 @@ export interface PieceHead {
 
 /** Dependencies of the leader's side of a snapshot transfer. */
 interface SendOptions extends TransferOptions {
-  readonly committedIndex: () => number;
+  readonly disk: Disk;
+  /** Sends a peer a piece of a snapshot file. Returns false if the send queue is full. */
+  readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
+  /** Sends a list of files behind the pieces that were sent before, so that none of them is taken for a piece of its files. */
+  readonly sendList: (to: string, message: ControlMessage) => void;
+  /** Whether a peer understands a list of files in pieces. */
+  readonly takesPieces: (nodeId: string) => boolean;
 }
+
+type OfferedFile = ReturnType<typeof filesOf>[number];
 
 /** The state of a snapshot transfer to one follower. */
 interface Sending {
   readonly offer: OfferedFiles;
+  readonly list: ReturnType<typeof listOf>;
+  readonly offered: readonly OfferedFile[];
+  /** The files that stay open during the transfer. Any other one is opened for each piece. */
   readonly files: Map<number, DiskFile>;
+  /** Whether a file of the snapshot cannot be opened any more, so that another snapshot must follow. */
+  isOutdated: boolean;
   /** Time of the follower's last request in this snapshot transfer. */
   lastMs: number;
   /** When the snapshot was last offered to the follower. */
@@ -68,6 +86,8 @@ export class FileSender {
   readonly #failedMs = new Map<string, number>();
   /** By follower: when the leader last decided against sending a snapshot, because it was much larger than the log entries the follower lacks. */
   readonly #tooMuchMs = new Map<string, number>();
+  /** By follower of version 0.3.0: the files that it has fetched. It verifies them only then, and does not say which one it rejects. */
+  readonly #fetched = new Map<string, readonly OfferedFile[]>();
   readonly #pieces: Uint8Array[] = [];
 
   constructor(options: SendOptions) {
@@ -113,41 +133,80 @@ export class FileSender {
     this.end(to);
     const files = new Map<number, DiskFile>();
     const times = { lastMs: now, offeredMs: now, isUnheard: false };
-    this.#sending.set(to, { offer, files, ...times, reads: 0, unsent: [], isOver: false });
-    // Open all snapshot files now: a merge or compaction may delete them before the follower asks, but an open file stays readable.
-    for (let file = 0; file < offered.length; file++) this.#open(files, offer, file);
+    const flags = { isOutdated: false, isOver: false };
+    const list = listOf(offer);
+    this.#sending.set(to, {
+      offer,
+      list,
+      offered,
+      files,
+      ...times,
+      ...flags,
+      reads: 0,
+      unsent: [],
+    });
+    // A merge or compaction may delete files before the follower asks, but an open file stays readable. The base and the
+    // oldest segments go first.
+    for (const [file, { name, kind }] of offered.entries()) {
+      const isHeld = file < this.#options.tuning.offeredOpenMax || kind === "base";
+      const open = isHeld ? this.#open(name) : undefined;
+      if (open !== undefined) files.set(file, open);
+    }
     this.#options.logger.info("offering_files", { node: to, index: offer.index });
     return offer;
   }
 
-  /** Handles a follower's request for the list of files in the offered snapshot. */
-  list(to: string, index: number): void {
+  /** Handles a follower's request for the list of files in the offered snapshot, from `position` of its text on. */
+  list(to: string, index: number, position: number): void {
+    const { nowMs, sendList, takesPieces, tuning } = this.#options;
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== index) return;
-    sending.lastMs = this.#options.nowMs();
-    this.#options.sendControl(to, { kind: "files", offer: sending.offer });
+    sending.lastMs = nowMs();
+    if (!takesPieces(to)) {
+      sendList(to, { kind: "files", offer: sending.offer });
+      return;
+    }
+    const { id: list, text: whole } = sending.list;
+    const text = whole.slice(position, position + tuning.listPieceBytes);
+    sendList(to, { kind: "listPiece", index, list, position, length: whole.length, text });
   }
 
   /** Handles a follower's request for a piece of a snapshot file. */
-  piece(to: string, transfer: number, file: number, position: number): void {
+  piece(to: string, asked: Extract<ControlMessage, { kind: "wantPiece" }>): void {
+    const { index: transfer, list, file, position } = asked;
+    const { log } = this.#options;
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== transfer) return;
+    // The follower means a file of an earlier snapshot up to the same index.
+    if (list !== undefined && list !== sending.list.id) {
+      this.list(to, transfer, 0);
+      return;
+    }
     sending.lastMs = this.#options.nowMs();
-    const offered = filesOf(sending.offer)[file];
+    const offered = sending.offered[file];
     if (offered === undefined || position >= offered.bytes) return;
     // Ignore excess requests for file pieces: the follower has retried while the first replies are still being sent.
     if (sending.reads >= this.#options.tuning.piecesUnderWayMax) return;
-    const open = sending.files.get(file) ?? this.#open(sending.files, sending.offer, file);
+    const held = sending.files.get(file);
+    const open = held ?? this.#open(offered.name);
+    if (open === undefined) {
+      sending.isOutdated = true;
+      return;
+    }
+    if (list === undefined && file === sending.offered.length - 1)
+      this.#fetched.set(to, sending.offered);
     const length = Math.min(PIECE_BYTES, offered.bytes - position);
     const memory = this.#pieces.pop() ?? this.#options.disk.allocate(PIECE_BYTES);
     const done = (): void => {
       this.#pieces.push(memory);
       sending.reads -= 1;
+      if (held === undefined) open.close();
       this.#close(sending);
     };
     sending.reads += 1;
     this.#options.disk.read(open, position, memory, length).then(
       (count) => {
+        if (count !== length) log.scrubFiles([offered.name]);
         const bytes = memory.subarray(0, count);
         const head = { transfer, file, checksum: pieceChecksum(bytes), position };
         const send = (): boolean =>
@@ -157,7 +216,8 @@ export class FileSender {
       },
       // If reading the snapshot file fails, send nothing: the follower times out, and then is offered a snapshot again.
       (error: unknown) => {
-        this.#options.log.readFailed(offered.name, error);
+        log.readFailed(offered.name, error);
+        if (offered.kind === "base") log.scrubFiles([offered.name]);
         done();
       },
     );
@@ -172,10 +232,15 @@ export class FileSender {
     while (sending.unsent[0]?.send() === true) sending.unsent.shift()?.done();
   }
 
-  #open(files: Map<number, DiskFile>, offer: OfferedFiles, file: number): DiskFile {
-    const open = this.#options.disk.open(filesOf(offer)[file]?.name ?? "");
-    files.set(file, open);
-    return open;
+  /** Returns undefined if the file is gone, or the process has no descriptor left. */
+  #open(name: string): DiskFile | undefined {
+    try {
+      return this.#options.disk.open(name);
+    } catch (error) {
+      if (!(error instanceof FileError)) throw error;
+      if (error.kind === "not_found") this.#options.log.scrubFiles([name]);
+      return undefined;
+    }
   }
 
   /** Closes the files of a snapshot transfer that has ended, once no piece of them is being read. */
@@ -210,12 +275,25 @@ export class FileSender {
     return silent.map(([to, { offer }]) => ({ to, index: offer.index }));
   }
 
-  /** Ends snapshot transfers whose followers have asked for nothing for too long. Returns those followers. */
+  /** Ends snapshot transfers whose followers have asked for nothing for too long, or for a file that is gone. Returns those followers. */
   expired(): readonly string[] {
     const before = this.#options.nowMs() - this.#options.tuning.filesGiveUpMs;
-    const late = [...this.#sending].filter(([, { lastMs }]) => lastMs < before);
+    const late = [...this.#sending].filter(
+      ([, { lastMs, isOutdated }]) => isOutdated || lastMs < before,
+    );
     for (const [to] of late) this.end(to, true);
     return late.map(([to]) => to);
+  }
+
+  /** Handles a follower's report that a transfer has ended. After a failure, verifies the files that may be the cause. */
+  ended(
+    to: string,
+    { isInstalled, rejected }: Extract<ControlMessage, { kind: "filesEnded" }>,
+  ): void {
+    const fetched = (this.#fetched.get(to) ?? []).map(({ name }) => name);
+    this.#fetched.delete(to);
+    if (!isInstalled) this.#options.log.scrubFiles(rejected === undefined ? fetched : [rejected]);
+    this.end(to, !isInstalled);
   }
 
   /** Whether this node is sending a snapshot. */
@@ -237,212 +315,5 @@ export class FileSender {
   /** Ends the snapshot transfers to all followers. */
   close(): void {
     for (const to of [...this.#sending.keys()]) this.end(to);
-  }
-}
-
-/** Dependencies of the follower's side of a snapshot transfer. */
-interface ReceiveOptions extends TransferOptions {
-  /** Called when all files of the snapshot are received and verified. */
-  readonly complete: (incoming: IncomingFiles) => void;
-}
-
-/** The state of a snapshot transfer to this node. */
-interface Receiving {
-  readonly from: string;
-  readonly index: number;
-  incoming: IncomingFiles | undefined;
-  /** The list of the snapshot's files; undefined until the leader has sent it. */
-  offer: OfferedFiles | undefined;
-  /** Whether the snapshot's sender has reconnected. It may have restarted, and now offer different files up to the same index. */
-  isUnsure: boolean;
-  isBegun: boolean;
-  isVerifying: boolean;
-  /** File number and byte position of the next piece of the snapshot to request. */
-  file: number;
-  position: number;
-  /** Pieces of snapshot files that were requested and have not arrived, by file and position. */
-  readonly awaited: Map<
-    string,
-    { readonly file: number; readonly position: number; askedMs: number }
-  >;
-  /** Number of received snapshot pieces that are being written to disk. */
-  writing: number;
-  bytes: number;
-  lastMs: number;
-}
-
-const isSame = (left: OfferedFiles, right: OfferedFiles): boolean =>
-  JSON.stringify(left) === JSON.stringify(right);
-
-/** The follower's side of a snapshot transfer: receives the snapshot's files from a peer. */
-export class FileReceiver {
-  readonly #options: ReceiveOptions;
-  #receiving: Receiving | undefined;
-
-  constructor(options: ReceiveOptions) {
-    this.#options = options;
-  }
-
-  /** Whether this node is receiving a snapshot. */
-  get isBusy(): boolean {
-    return this.#receiving !== undefined;
-  }
-
-  /** Handles the leader's offer of a snapshot that ends at the log index `index`. */
-  offered(from: string, index: number): void {
-    const receiving = this.#receiving;
-    if (receiving?.from === from && receiving.index === index) {
-      if (receiving.isUnsure) this.#options.sendControl(from, { kind: "wantFiles", index });
-      return;
-    }
-    if (receiving?.isVerifying === true) return;
-    this.#begin(from, index);
-  }
-
-  /** Called when a peer connects. If it was sending this node a snapshot, asks for the file list again: it may have restarted with other files. */
-  met(from: string): void {
-    const receiving = this.#receiving;
-    if (receiving?.from !== from || receiving.offer === undefined) return;
-    receiving.isUnsure = true;
-    this.#options.sendControl(from, { kind: "wantFiles", index: receiving.index });
-  }
-
-  #begin(from: string, index: number): void {
-    // Delete the partial files of an earlier snapshot now: they would take up disk space until the next start.
-    this.#receiving?.incoming?.discard();
-    const lastMs = this.#options.nowMs();
-    this.#receiving = {
-      from,
-      index,
-      incoming: undefined,
-      offer: undefined,
-      isUnsure: false,
-      isBegun: false,
-      isVerifying: false,
-      file: 0,
-      position: 0,
-      awaited: new Map(),
-      writing: 0,
-      bytes: 0,
-      lastMs,
-    };
-    this.#options.sendControl(from, { kind: "wantFiles", index });
-  }
-
-  /** Handles the leader's list of the files in its snapshot. */
-  listed(from: string, offer: OfferedFiles): void {
-    const receiving = this.#receiving;
-    if (receiving?.from !== from || receiving.index !== offer.index) return;
-    if (receiving.offer !== undefined) {
-      receiving.isUnsure = false;
-      if (receiving.isVerifying || isSame(receiving.offer, offer)) return;
-      this.#begin(from, offer.index);
-      return;
-    }
-    receiving.offer = offer;
-    this.#options.logger.info("receiving_files", { node: from, index: offer.index });
-    receiving.lastMs = this.#options.nowMs();
-    receiving.incoming = this.#options.log.receive(offer, () => {
-      receiving.isBegun = true;
-      this.#ask(receiving);
-    });
-  }
-
-  #ask(receiving: Receiving): void {
-    const { incoming, awaited, from, index } = receiving;
-    if (incoming === undefined || !receiving.isBegun) return;
-    const askedMs = this.#options.nowMs();
-    while (awaited.size + receiving.writing < this.#options.tuning.piecesUnderWayMax) {
-      const { file, position } = receiving;
-      const offered = incoming.files[file];
-      if (offered === undefined) break;
-      awaited.set(`${file} ${position}`, { file, position, askedMs });
-      this.#options.sendControl(from, { kind: "wantPiece", index, file, position });
-      receiving.position += PIECE_BYTES;
-      if (receiving.position >= offered.bytes) {
-        receiving.file += 1;
-        receiving.position = 0;
-      }
-    }
-    if (awaited.size + receiving.writing === 0 && !receiving.isVerifying) this.#verify(receiving);
-  }
-
-  /** Handles a received piece of a snapshot file. */
-  take(from: string, head: PieceHead, bytes: Uint8Array): void {
-    const receiving = this.#receiving;
-    if (receiving?.from !== from || receiving.index !== head.transfer) return;
-    const { incoming, awaited } = receiving;
-    const key = `${head.file} ${head.position}`;
-    if (incoming === undefined || !awaited.has(key)) return;
-    // Ignore a file piece with a wrong checksum. The piece is requested again later.
-    if (pieceChecksum(bytes) !== head.checksum) return;
-    awaited.delete(key);
-    receiving.writing += 1;
-    receiving.bytes += bytes.length;
-    receiving.lastMs = this.#options.nowMs();
-    incoming.write(head.file, head.position, bytes.slice(), (error) => {
-      receiving.writing -= 1;
-      if (this.#receiving !== receiving) return;
-      if (error === undefined) this.#ask(receiving);
-      else this.#fail(receiving, error.message);
-    });
-  }
-
-  #verify(receiving: Receiving): void {
-    const { incoming, from, index, bytes } = receiving;
-    if (incoming === undefined) return;
-    receiving.isVerifying = true;
-    incoming.verify((error) => {
-      if (this.#receiving !== receiving) return;
-      if (error !== undefined) {
-        this.#fail(receiving, error.message);
-        return;
-      }
-      this.#options.logger.info("received_files", { node: from, index, bytes });
-      this.#options.complete(incoming);
-    });
-  }
-
-  /** Declines the received snapshot: this node has got the same log entries, or more, in another way. */
-  decline(): void {
-    const receiving = this.#receiving;
-    if (receiving === undefined) return;
-    const { from, index } = receiving;
-    this.#options.logger.info("files_declined", { node: from, index });
-    this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: true });
-    this.#receiving = undefined;
-    receiving.incoming?.discard();
-  }
-
-  #fail(receiving: Receiving, message: string): void {
-    const { from, index } = receiving;
-    receiving.incoming?.discard();
-    this.#options.logger.warn("files_failed", {
-      node: from,
-      index,
-      message: `Cannot receive a snapshot from the leader: ${message}`,
-    });
-    this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false });
-    this.#receiving = undefined;
-  }
-
-  /** Requests missing pieces of snapshot files again, and aborts a transfer that makes no progress. */
-  tick(): void {
-    const receiving = this.#receiving;
-    if (receiving === undefined || receiving.isVerifying) return;
-    const now = this.#options.nowMs();
-    if (now - receiving.lastMs >= this.#options.tuning.filesGiveUpMs) {
-      this.#fail(receiving, "no data arrived in time");
-      return;
-    }
-    const { from, index, awaited, incoming } = receiving;
-    if (incoming === undefined && now - receiving.lastMs >= this.#options.tuning.pieceAgainMs)
-      this.#options.sendControl(from, { kind: "wantFiles", index });
-    for (const piece of awaited.values()) {
-      if (now - piece.askedMs < this.#options.tuning.pieceAgainMs) continue;
-      piece.askedMs = now;
-      const { file, position } = piece;
-      this.#options.sendControl(from, { kind: "wantPiece", index, file, position });
-    }
   }
 }

@@ -2,6 +2,7 @@
 // far behind, and replaces damaged entries and records with a peer's copies.
 
 import type { Disk, IncomingFiles } from "../../log/mod.ts";
+import { FEATURE } from "../../model/features.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
 import type { Intake } from "../intake.ts";
@@ -13,7 +14,8 @@ import {
   encodeRecordsHead,
   type PeerMessage,
 } from "../peer-codec.ts";
-import { FileReceiver, FileSender, type PieceHead } from "./file-transfer.ts";
+import { FileReceiver } from "./file-receiver.ts";
+import { FileSender, type TransferOptions } from "./file-transfer.ts";
 import { RecordRepairs } from "./record-repairs.ts";
 import { Repairs } from "./repairs.ts";
 import { TombstoneGuard } from "./tombstone-guard.ts";
@@ -39,23 +41,21 @@ export class Healing {
   ) {
     const { clock, log, logger, transport, tuning } = consensus;
     this.#consensus = consensus;
+    const send = (to: string, kind: string, parts: readonly Uint8Array[]): void =>
+      consensus.send(to, kind, "bulk", parts);
     const shared = {
       tuning,
-      disk,
       log,
       logger,
       nowMs: () => clock.monotonicMs(),
-      sendControl: (to: string, message: ControlMessage): void =>
-        consensus.sendControl(to, message),
-      sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array): boolean =>
-        transport.send(to, "bulk", [encodePieceHead(piece, clock.wallMs()), bytes]),
+      sendControl: (to: string, message: ControlMessage) => consensus.sendControl(to, message),
+      committedIndex: () => consensus.raft.commitIndex,
       peers: () => this.#connectedPeers(),
     };
     this.#records = new RecordRepairs({
       ...shared,
-      sendRecords: (to, repair, floor, kept) => {
-        transport.send(to, "bulk", [encodeRecordsHead(repair, floor, clock.wallMs()), kept]);
-      },
+      sendRecords: (to, repair, floor, kept) =>
+        send(to, "records", [encodeRecordsHead(repair, floor, clock.wallMs()), kept]),
       offsets,
       guard: new TombstoneGuard(log, offsets, isReady),
     });
@@ -63,23 +63,33 @@ export class Healing {
       ...shared,
       records: this.#records,
       intake,
-      sendEntries: (to, _firstIndex, parts) => {
-        transport.send(to, "bulk", [encodeEntriesHead(clock.wallMs()), ...parts]);
-      },
+      sendEntries: (to, _firstIndex, parts) =>
+        send(to, "entries", [encodeEntriesHead(clock.wallMs()), ...parts]),
       repaired: (entries) => {
         this.repairedEntries += entries;
       },
     });
-    this.#sender = new FileSender({
-      ...shared,
-      committedIndex: () => consensus.raft.commitIndex,
-    });
+    this.#sender = this.#newSender(shared, disk);
     this.#receiver = new FileReceiver({
       ...shared,
+      incarnationOf: (nodeId) => transport.link(nodeId).hello?.incarnation ?? "",
       complete: (incoming) => {
         this.#incoming = incoming;
         consensus.wantTurn();
       },
+    });
+  }
+
+  #newSender(shared: TransferOptions, disk: Disk): FileSender {
+    const consensus = this.#consensus;
+    const { clock, transport } = consensus;
+    return new FileSender({
+      ...shared,
+      disk,
+      sendPiece: (to, piece, bytes) =>
+        transport.send(to, "bulk", [encodePieceHead(piece, clock.wallMs()), bytes]),
+      sendList: (to, message) => consensus.sendControl(to, message, true),
+      takesPieces: (nodeId) => this.#sharedLevel(nodeId) >= FEATURE.listPieces,
     });
   }
 
@@ -92,6 +102,12 @@ export class Healing {
   get isBusy(): boolean {
     const isReceiving = this.#receiver.isBusy || this.#incoming !== undefined;
     return isReceiving || this.#sender.isBusy || this.repairs.size > 0;
+  }
+
+  /** The highest feature level that both this node and a peer know. The level in the log cannot tell: the peer may have no log. */
+  #sharedLevel(nodeId: string): number {
+    const { self, transport } = this.#consensus;
+    return Math.min(self.featureLevel, transport.link(nodeId).hello?.featureLevel ?? 0);
   }
 
   /** The connected cluster members. The leader comes first, because it has every committed entry. */
@@ -161,13 +177,16 @@ export class Healing {
   handle(from: string, message: ControlMessage): void {
     switch (message.kind) {
       case "wantFiles":
-        this.#sender.list(from, message.index);
+        this.#sender.list(from, message.index, message.position);
+        break;
+      case "listPiece":
+        this.#receiver.takeList(from, message);
         break;
       case "files":
         this.#receiver.listed(from, message.offer);
         break;
       case "wantPiece":
-        this.#sender.piece(from, message.index, message.file, message.position);
+        this.#sender.piece(from, message);
         break;
       case "wantEntries":
         this.repairs.serve(from, message.index, message.lastIndex);
@@ -182,9 +201,7 @@ export class Healing {
         this.#records.lacksTombstones(from, message.index);
         break;
       case "filesEnded":
-        this.#sender.end(from, !message.isInstalled);
-        // The follower did not install the snapshot, perhaps because it is damaged: verify this node's own state snapshot file.
-        if (!message.isInstalled) this.#consensus.log.scrubBase();
+        this.#sender.ended(from, message);
         this.#consensus.drive(
           message.isInstalled
             ? { kind: "snapshotFinished", to: from, index: message.index }

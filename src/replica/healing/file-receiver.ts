@@ -1,0 +1,286 @@
+// The follower's side of a snapshot transfer. It asks for the list of files and then for the files, a few pieces at a time,
+// and verifies each file when it is complete. Verified files outlast a failed transfer: the next one fetches only the others.
+
+import { type IncomingFiles, type OfferedFiles, pieceChecksum } from "../../log/mod.ts";
+import { type ListPiece, parseOffer } from "../peer-codec.ts";
+import { listOf, PIECE_BYTES, type PieceHead, type TransferOptions } from "./file-transfer.ts";
+
+/** Dependencies of the follower's side of a snapshot transfer. */
+interface ReceiveOptions extends TransferOptions {
+  /** The id of a peer's data directory. */
+  readonly incarnationOf: (nodeId: string) => string;
+  /** Called when all files of the snapshot are received and verified. */
+  readonly complete: (incoming: IncomingFiles) => void;
+}
+
+/** The state of a snapshot transfer to this node. */
+interface Receiving {
+  readonly from: string;
+  readonly index: number;
+  /** The part of a list of files that has arrived. */
+  listing: { readonly list: number; text: string } | undefined;
+  /** Undefined until the whole list has arrived. */
+  fetching: Fetching | undefined;
+  /** Whether the snapshot's sender has reconnected. It may have restarted, and offer different files up to the same index. */
+  isUnsure: boolean;
+  /** When the transfer last made progress. */
+  lastMs: number;
+  /** When the list was last requested. */
+  askedMs: number;
+}
+
+/** The progress in the files of one list. */
+interface Fetching {
+  readonly list: number;
+  readonly incoming: IncomingFiles;
+  /** File number and byte position of the next piece to request. */
+  file: number;
+  position: number;
+  /** Pieces that were requested and have not arrived, by file and position. */
+  readonly awaited: Map<
+    string,
+    { readonly file: number; readonly position: number; askedMs: number }
+  >;
+  /** By file that has begun: the number of its pieces that are not written yet. */
+  readonly unwritten: Map<number, number>;
+  /** Number of pieces that are being written, and of files that are being verified. */
+  writing: number;
+  verifying: number;
+  bytes: number;
+}
+
+/** Whether only this node's disk has work left. Then nothing that the sender does or omits ends the transfer. */
+const hasArrived = ({ fetching }: Receiving): boolean =>
+  fetching !== undefined &&
+  fetching.file >= fetching.incoming.files.length &&
+  fetching.awaited.size === 0;
+
+/** Receives the files of a snapshot from a peer. */
+export class FileReceiver {
+  readonly #options: ReceiveOptions;
+  #receiving: Receiving | undefined;
+  /** The files of the newest transfer, also after it has failed. */
+  #incoming: IncomingFiles | undefined;
+
+  constructor(options: ReceiveOptions) {
+    this.#options = options;
+  }
+
+  /** Whether this node is receiving a snapshot. */
+  get isBusy(): boolean {
+    return this.#receiving !== undefined;
+  }
+
+  /** Handles the leader's offer of a snapshot that ends at the log index `index`. */
+  offered(from: string, index: number): void {
+    const known = this.#receiving;
+    if (known?.from === from && known.index === index) {
+      if (known.isUnsure) this.#askList(known);
+      return;
+    }
+    if (known !== undefined && hasArrived(known)) return;
+    const now = this.#options.nowMs();
+    const empty = { listing: undefined, fetching: undefined, isUnsure: false };
+    this.#receiving = { from, index, ...empty, lastMs: now, askedMs: now };
+    this.#askList(this.#receiving);
+  }
+
+  /** Called when a peer connects. If it was sending this node a snapshot, asks for the file list again: it may have restarted with other files. */
+  met(from: string): void {
+    const receiving = this.#receiving;
+    if (receiving?.from !== from) return;
+    receiving.isUnsure = true;
+    this.#askList(receiving);
+  }
+
+  #askList(receiving: Receiving): void {
+    const { from, index, listing } = receiving;
+    receiving.askedMs = this.#options.nowMs();
+    const position = listing?.text.length ?? 0;
+    this.#options.sendControl(from, { kind: "wantFiles", index, position });
+  }
+
+  /** Handles a piece of the list of the snapshot's files. */
+  takeList(from: string, { index, list, position, length, text }: ListPiece): void {
+    const receiving = this.#receiving;
+    if (receiving?.from !== from || receiving.index !== index || hasArrived(receiving)) return;
+    receiving.isUnsure = false;
+    if (receiving.fetching?.list === list) return;
+    const isOther = receiving.listing?.list !== list;
+    if (isOther) receiving.listing = { list, text: "" };
+    receiving.fetching = undefined;
+    const { listing } = receiving;
+    if (listing?.text.length !== position) {
+      if (isOther) this.#askList(receiving);
+      return;
+    }
+    listing.text += text;
+    receiving.lastMs = this.#options.nowMs();
+    if (listing.text.length < length) {
+      this.#askList(receiving);
+      return;
+    }
+    const offer = parseOffer(listing.text);
+    if (offer?.index === index && listOf(offer).id === list) this.listed(from, offer);
+    else this.#fail(receiving, "its list of files is not valid");
+  }
+
+  /** Handles the whole list of the snapshot's files. */
+  listed(from: string, offer: OfferedFiles): void {
+    const { incarnationOf, log, logger, nowMs } = this.#options;
+    const receiving = this.#receiving;
+    if (receiving?.from !== from || receiving.index !== offer.index) return;
+    const list = listOf(offer).id;
+    receiving.isUnsure = false;
+    if (receiving.fetching?.list === list || hasArrived(receiving)) return;
+    const origin = { source: `${from} ${incarnationOf(from)}`, earlier: this.#incoming };
+    const incoming = log.receive(offer, origin, () => {
+      if (this.#receiving?.fetching?.incoming === incoming) this.#ask(receiving);
+    });
+    this.#incoming = incoming;
+    receiving.lastMs = nowMs();
+    receiving.listing = undefined;
+    receiving.fetching = {
+      list,
+      incoming,
+      file: 0,
+      position: 0,
+      awaited: new Map(),
+      unwritten: new Map(),
+      writing: 0,
+      verifying: 0,
+      bytes: 0,
+    };
+    logger.info("receiving_files", {
+      node: from,
+      index: offer.index,
+      files: incoming.files.length,
+      kept: incoming.files.filter((_, file) => incoming.isVerified(file)).length,
+    });
+  }
+
+  /** Requests the next pieces, or completes the transfer. */
+  #ask({ from, index, fetching }: Receiving): void {
+    if (fetching === undefined) return;
+    const { complete, logger, nowMs, sendControl, tuning } = this.#options;
+    const { incoming, awaited, list } = fetching;
+    while (awaited.size + fetching.writing < tuning.piecesUnderWayMax) {
+      while (incoming.isVerified(fetching.file)) fetching.file += 1;
+      const { file, position } = fetching;
+      const offered = incoming.files[file];
+      if (offered === undefined) break;
+      if (position === 0) fetching.unwritten.set(file, Math.ceil(offered.bytes / PIECE_BYTES));
+      awaited.set(`${file} ${position}`, { file, position, askedMs: nowMs() });
+      sendControl(from, { kind: "wantPiece", index, list, file, position });
+      fetching.position += PIECE_BYTES;
+      if (fetching.position >= offered.bytes) {
+        fetching.file += 1;
+        fetching.position = 0;
+      }
+    }
+    if (awaited.size + fetching.writing + fetching.verifying > 0) return;
+    logger.info("received_files", { node: from, index, bytes: fetching.bytes });
+    complete(incoming);
+  }
+
+  /** Handles a received piece of a snapshot file. */
+  take(from: string, head: PieceHead, bytes: Uint8Array): void {
+    const receiving = this.#receiving;
+    if (receiving?.from !== from || receiving.index !== head.transfer) return;
+    const { fetching } = receiving;
+    const { file, position } = head;
+    // Ignore a file piece with a wrong checksum. The piece is requested again later.
+    if (fetching === undefined || pieceChecksum(bytes) !== head.checksum) return;
+    if (!fetching.awaited.delete(`${file} ${position}`)) return;
+    fetching.writing += 1;
+    fetching.bytes += bytes.length;
+    receiving.lastMs = this.#options.nowMs();
+    fetching.incoming.write(file, position, bytes.slice(), (error) => {
+      fetching.writing -= 1;
+      if (this.#receiving?.fetching !== fetching) return;
+      if (error !== undefined) {
+        this.#discard();
+        this.#fail(receiving, error.message);
+        return;
+      }
+      const left = (fetching.unwritten.get(file) ?? 0) - 1;
+      fetching.unwritten.set(file, left);
+      if (left === 0) this.#verify(receiving, fetching, file);
+      this.#ask(receiving);
+    });
+  }
+
+  #verify(receiving: Receiving, fetching: Fetching, file: number): void {
+    const { incoming } = fetching;
+    fetching.unwritten.delete(file);
+    fetching.verifying += 1;
+    incoming.verifyFile(file, (error) => {
+      fetching.verifying -= 1;
+      if (this.#receiving?.fetching !== fetching) return;
+      receiving.lastMs = this.#options.nowMs();
+      if (error === undefined) this.#ask(receiving);
+      else if (error.kind === "damaged")
+        this.#fail(receiving, error.message, incoming.files[file]?.name);
+      else {
+        this.#discard();
+        this.#fail(receiving, error.message);
+      }
+    });
+  }
+
+  /** Declines the received snapshot: this node has got the same log entries, or more, in another way. */
+  decline(): void {
+    const receiving = this.#receiving;
+    if (receiving === undefined) return;
+    const { from, index } = receiving;
+    this.#options.logger.info("files_declined", { node: from, index });
+    this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: true });
+    this.#receiving = undefined;
+    this.#discard();
+  }
+
+  #discard(): void {
+    this.#incoming?.discard();
+    this.#incoming = undefined;
+  }
+
+  /** @param rejected The sender's name of a file that has failed its verification. */
+  #fail({ from, index }: Receiving, message: string, rejected?: string): void {
+    this.#options.logger.warn("files_failed", {
+      node: from,
+      index,
+      rejected,
+      message: `Cannot receive a snapshot from the leader: ${message}`,
+    });
+    this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false, rejected });
+    this.#receiving = undefined;
+  }
+
+  /** Requests missing pieces again, aborts a transfer that makes no progress, and removes kept files that are of no use. */
+  tick(): void {
+    const { committedIndex, log, nowMs, sendControl, tuning } = this.#options;
+    const receiving = this.#receiving;
+    if (receiving === undefined) {
+      // Entries can arrive in place of another offer, and they need the space more.
+      if (log.isFull || committedIndex() >= (this.#incoming?.offer.index ?? 0)) this.#discard();
+      return;
+    }
+    if (hasArrived(receiving)) return;
+    const now = nowMs();
+    if (now - receiving.lastMs >= tuning.filesGiveUpMs) {
+      this.#fail(receiving, "no data arrived in time");
+      return;
+    }
+    const { from, index, fetching } = receiving;
+    if (fetching === undefined) {
+      if (now - receiving.askedMs >= tuning.pieceAgainMs) this.#askList(receiving);
+      return;
+    }
+    for (const piece of fetching.awaited.values()) {
+      if (now - piece.askedMs < tuning.pieceAgainMs) continue;
+      piece.askedMs = now;
+      const { file, position } = piece;
+      sendControl(from, { kind: "wantPiece", index, list: fetching.list, file, position });
+    }
+  }
+}

@@ -21,6 +21,7 @@ import {
   bytesOf,
   FileError,
   type FindBackup,
+  type LeftOut,
   ownParts,
   partsOf,
   type StoredBackup,
@@ -48,12 +49,27 @@ const TRIES_MAX = 3;
 export async function backup(given: Given<"backup">, voice: Voice): Promise<number> {
   const [from = "", file = ""] = given.words;
   const source = sourceOf(from);
-  const { token, since, consistency, "skip-damaged": skipsDamage, json } = given.values;
+  const { token, since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
   if (skipsDamage && since !== undefined)
     throw new FatalError(
       "invalid_arguments",
       `--skip-damaged --since: a backup that skips damaged records cannot be incremental\n${usageOf("backup")}`,
     );
+  if (index !== undefined && typeof source !== "string")
+    throw new FatalError(
+      "invalid_arguments",
+      `--index: needs the data directory of a stopped node\n${usageOf("backup")}`,
+    );
+  let leftOut: LeftOut | undefined;
+  const until =
+    index === undefined
+      ? undefined
+      : {
+          index,
+          report: (found: LeftOut): void => {
+            leftOut = found;
+          },
+        };
   const ca = readAuthorities(given.values.ca);
   const held = since === undefined ? undefined : heldIn(since, file);
   const partial = `${file}.partial`;
@@ -91,7 +107,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
   };
   try {
     if (typeof source === "string")
-      for (const piece of readStopped(source, { held, skipsDamage })) write(piece);
+      for (const piece of readStopped(source, { held, skipsDamage, until })) write(piece);
     const found = typeof source === "string" ? verifyWritten() : await fromNode(source);
     const isReplaced = existsSync(file);
     attempt(`write ${file}`, () => {
@@ -99,7 +115,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
       renameSync(partial, file);
     });
     if (isReplaced && !json && voice.isTerminal) voice.print(`Replaced the earlier file ${file}`);
-    return report(found, json, voice);
+    return report(found, json, voice, leftOut);
   } catch (error) {
     rmSync(partial, { force: true });
     throw asBackupFailure(error);
@@ -208,16 +224,36 @@ async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 
 /** Prints a summary of a backup and its missing records. Returns the exit status. */
-function report(found: VerifiedBackup, asJson: boolean, voice: Voice): number {
+function report(found: VerifiedBackup, asJson: boolean, voice: Voice, leftOut?: LeftOut): number {
   const { missing, packed } = found;
-  voice.print(summaryOf(found, asJson));
+  voice.print(summaryOf(found, asJson, leftOut));
+  if (leftOut !== undefined && !asJson) voice.print(leftOutLine(leftOut));
   if (!asJson)
     for (const line of [...missingLines(missing), ...packedLines(packed)]) voice.complain(line);
   return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
+const leftOutFacts = (leftOut: LeftOut) => ({
+  first_index: leftOut.firstIndex,
+  last_index: leftOut.lastIndex,
+  first_at: new Date(leftOut.firstMs).toISOString(),
+  last_at: new Date(leftOut.lastMs).toISOString(),
+  records: leftOut.records,
+  key_changes: leftOut.keyChanges,
+  other_commands: leftOut.otherCommands,
+});
+
+function leftOutLine(leftOut: LeftOut): string {
+  const facts = leftOutFacts(leftOut);
+  return `Left out: entries ${facts.first_index} to ${facts.last_index}, written from ${facts.first_at} to ${facts.last_at}. Records: ${facts.records}, changes of keys: ${facts.key_changes}, other commands: ${facts.other_commands}`;
+}
+
 /** The summary of a backup in one line. */
-function summaryOf({ head, missing, packed }: VerifiedBackup, asJson: boolean): string {
+function summaryOf(
+  { head, missing, packed }: VerifiedBackup,
+  asJson: boolean,
+  leftOut: LeftOut | undefined,
+): string {
   const { applied, createdMs, nodeId, stateHash } = head;
   const takenAt = new Date(createdMs).toISOString();
   const bytes = bytesOf(ownParts(head));
@@ -233,6 +269,7 @@ function summaryOf({ head, missing, packed }: VerifiedBackup, asJson: boolean): 
       state_hash: stateHash,
       missing: missingFacts(missing),
       ...packedFacts(packed),
+      ...(leftOut !== undefined && { left_out: leftOutFacts(leftOut) }),
     });
   const rest = earlierBytes === 0 ? "" : ` and ${earlierBytes} in earlier backups`;
   return `Backup of ${nodeId} at ${takenAt}, index ${applied.index}: ${bytes} bytes${rest}, state hash ${stateHash ?? "not taken"}`;

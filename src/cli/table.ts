@@ -207,6 +207,12 @@ export const COMMANDS = {
         value: "FILE",
         completes: "file",
       },
+      index: {
+        summary:
+          "Of a data directory: end the backup with this log entry, and report the later entries that are left out. This is the way back from an entry that cannot be applied.",
+        value: "N",
+        range: [1, Number.MAX_SAFE_INTEGER],
+      },
       "skip-damaged": {
         summary:
           "If records are damaged, back up the rest and list the missing records. The exit status is then 3.",

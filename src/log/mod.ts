@@ -4,6 +4,7 @@
 // the disks are in `io/`. Format: docs/format.md. Design decisions: docs/adr.
 
 export { BackupCheck } from "./backup/check.ts";
+export type { LeftOut } from "./backup/cut.ts";
 export { type BackupOptions, backupOf } from "./backup/directory-backup.ts";
 export {
   type BackupHead,

@@ -3,6 +3,7 @@
 
 import { isKvCommand, type KvState, type Namespace } from "../kv/mod.ts";
 import { assert } from "../lib/assert.ts";
+import { FatalError } from "../lib/fatal.ts";
 import {
   type ChainEnd,
   chainOf,
@@ -42,8 +43,21 @@ export class Applier {
     this.appliedIndex = appliedIndex;
   }
 
-  /** Applies one committed log entry, which lies completely in `bytes` from `at` on. `header` is its decoded header. */
+  /**
+   * Applies one committed log entry, which lies completely in `bytes` from `at` on. `header` is its decoded header.
+   * An entry is never skipped: this node would silently differ from the others. The error that stops the node names the entry.
+   */
   apply(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
+    try {
+      this.#apply(bytes, view, at, header);
+    } catch (error) {
+      if (error instanceof Error && !(error instanceof FatalError))
+        error.message = `Cannot apply log entry ${header.index}: ${error.message}. If every start ends here, go back to index ${header.index - 1} as "ayder docs recovery" describes`;
+      throw error;
+    }
+  }
+
+  #apply(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
     assert(
       header.index === this.appliedIndex + 1,
       `Entry ${header.index} must follow ${this.appliedIndex}`,

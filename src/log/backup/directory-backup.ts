@@ -24,6 +24,7 @@ import { findMarks, scanSegment } from "../format/segment-scan.ts";
 import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { readAround } from "../repair/salvage.ts";
+import { cutAfter, type LeftOut } from "./cut.ts";
 import {
   BACKUP_PIECE_BYTES,
   type BackupHead,
@@ -40,17 +41,19 @@ export interface BackupOptions {
   readonly held?: HeldFiles | undefined;
   /** Whether the backup may contain damaged log files. If so, it also gets their indexes and state-change files, to keep the intact parts usable. */
   readonly skipsDamage?: boolean;
+  /** Ends the backup with the entry at `index`. `report` learns what the later entries contain, if there are any. */
+  readonly until?: { readonly index: number; report(leftOut: LeftOut): void } | undefined;
 }
 
 /** Reads a data directory and yields it piece by piece as a backup stream. Returns the backup's header. Throws `FatalError`, `FileError`. */
 export function* backupOf(
   files: Files,
-  { held, skipsDamage = false }: BackupOptions,
+  { held, skipsDamage = false, until }: BackupOptions,
 ): Generator<Uint8Array, BackupHead> {
-  const found = restOn(
-    withDamage(() => headOf(files)),
-    held,
-  );
+  const whole = withDamage(() => headOf(files));
+  const cut = until && withDamage(() => cutAfter(files, whole, until.index));
+  if (cut?.leftOut !== undefined) until?.report(cut.leftOut);
+  const found = restOn(cut?.head ?? whole, held);
   const head = skipsDamage ? { ...found, tables: tablesOf(files, found.offer) } : found;
   const read = skipsDamage ? readAround : readPlainly;
   const writer = new BackupWriter();

@@ -1,0 +1,72 @@
+// Ends the backup of a stopped node before an entry that the node cannot apply. Only applied segments get an index and a
+// delta, so such an entry is in the open parts of the backup, and no saved state includes it.
+
+import { FatalError } from "../../lib/fatal.ts";
+import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import type { Files } from "../disk.ts";
+import { corrupt } from "../format/damage.ts";
+import { fileName } from "../format/files.ts";
+import { chainOf, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
+import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
+import { endOfOffer } from "../offered-files.ts";
+import type { BackupHead } from "./format.ts";
+
+/** The entries of a directory after the end of its backup, and what they contain. */
+export interface LeftOut {
+  firstIndex: number;
+  lastIndex: number;
+  firstMs: number;
+  lastMs: number;
+  records: number;
+  keyChanges: number;
+  otherCommands: number;
+}
+
+/** Returns the header of a backup that ends with the entry at `index`. Throws `FatalError` if the log cannot end there. */
+export function cutAfter(
+  files: Files,
+  whole: BackupHead,
+  index: number,
+): { readonly head: BackupHead; readonly leftOut: LeftOut | undefined } {
+  let chain = endOfOffer(whole.offer);
+  if (index < chain.index || index > whole.applied.index)
+    throw new FatalError(
+      "invalid_arguments",
+      `--index ${index}: must be from ${chain.index}, where the saved state of this directory ends, to ${whole.applied.index}, its last entry`,
+    );
+  let applied = chain;
+  let leftOut: LeftOut | undefined;
+  const commands = new CommandCursor();
+  const visit: EntryVisitor = (bytes, view, at, header) => {
+    if (header.index === index) applied = chainOf(header);
+    if (header.index <= index) return;
+    const { index: lastIndex, timestampMs: lastMs } = whole.applied;
+    leftOut ??= {
+      firstIndex: header.index,
+      lastIndex,
+      firstMs: header.timestampMs,
+      lastMs,
+      records: 0,
+      keyChanges: 0,
+      otherCommands: 0,
+    };
+    const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
+    count(commands.reset(bytes, view, start, start + header.commandBytes), leftOut);
+  };
+  for (const { sequence, salt, bytes } of whole.open) {
+    const scan = { salt, from: SEGMENT_DATA_START, end: bytes, chain };
+    chain = scanSegment(files, fileName(sequence, "log"), scan, visit).chain;
+  }
+  if (applied.index !== index) throw corrupt(`Cannot read the log up to index ${index}`);
+  const open = whole.open.filter(({ firstIndex }) => firstIndex <= index);
+  return { head: { ...whole, applied, createdMs: applied.timestampMs, open }, leftOut };
+}
+
+function count(commands: CommandCursor, into: LeftOut): void {
+  while (commands.next()) {
+    const { kind } = commands;
+    if (kind === COMMAND.chunk) into.records += commands.chunkCount;
+    else if (kind === COMMAND.kvPut || kind === COMMAND.kvDeleted) into.keyChanges += 1;
+    else into.otherCommands += 1;
+  }
+}

@@ -148,6 +148,7 @@ export class NodeProbe {
       tombstones: kv.tombstoneCount,
       namespaces: kv.namespaceCount,
       expired: kv.expiredCount,
+      isOverBudget: this.#broker.keyBudget.isOver,
     };
   }
 

@@ -258,6 +258,11 @@ const keyMetrics = ({ node }: MetricsSources) => [
     "Memory that keys take, including the free space in their pages.",
     () => node().keys().memoryBytes,
   ),
+  gauge(
+    "ayder_keys_over_budget",
+    "1 if the node holds more keys than its own RF_KV_BYTES or RF_SHARED_ENTRIES allows.",
+    () => Number(node().keys().isOverBudget),
+  ),
   gauge("ayder_key_tombstones", "Tombstones of deleted keys.", () => node().keys().tombstones),
   gauge("ayder_key_namespaces", "Namespaces of keys.", () => node().keys().namespaces),
   counter(

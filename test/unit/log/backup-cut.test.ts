@@ -1,0 +1,40 @@
+// A backup of a stopped node can end with any entry after its saved state, also within a write of several entries.
+
+import { expect, test } from "bun:test";
+import type { LeftOut } from "../../../src/log/backup/cut.ts";
+import { backupOf } from "../../../src/log/backup/directory-backup.ts";
+import { readParts, type StoredBackup } from "../../../src/log/backup/reader.ts";
+import { Restore } from "../../../src/log/backup/restore.ts";
+import { verifyBackup } from "../../../src/log/backup/verify.ts";
+import { SimNode, simDisk } from "../../support/sim/node.ts";
+
+const silent = (): void => undefined;
+
+test("a backup that ends with an entry restores the records up to it, and counts the others", () => {
+  const node = SimNode.ready(simDisk(), { tuning: { replica: { entryDataBytesMax: 100 } } });
+  const topic = node.topic("t");
+  const first = node.replica.appliedIndex;
+  const values = Array.from({ length: 8 }, (_, i) => `${i}`.padEnd(200, "."));
+  for (const waiter of values.map((value) => node.send(topic, value))) node.outcome(waiter);
+  node.rest();
+  expect(node.replica.appliedIndex).toBe(first + values.length);
+
+  for (let kept = 0; kept <= values.length; kept++) {
+    const reports: LeftOut[] = [];
+    const until = { index: first + kept, report: (found: LeftOut) => void reports.push(found) };
+    const bytes = Buffer.concat([...backupOf(node.disk.files, { until })]);
+    const backup: StoredBackup = {
+      name: "the backup",
+      bytes: bytes.length,
+      read: (position, into) => bytes.copy(into, 0, position, position + into.length),
+    };
+    expect(verifyBackup(backup, undefined, silent).missing).toEqual([]);
+    const disk = simDisk();
+    const restore = new Restore(disk.files, { nodeId: "node1", randomId: () => "ab".repeat(16) });
+    readParts(backup, undefined, restore, silent);
+    restore.finish();
+
+    expect(SimNode.ready(disk).texts(topic)).toEqual(values.slice(0, kept));
+    expect(reports.map(({ records }) => records)).toEqual(kept < 8 ? [8 - kept] : []);
+  }
+});

@@ -25,6 +25,8 @@ export interface BrokerTuning {
   readonly keyChangesBytes: number;
   /** Maximum number of ranges of log entries in which the changes of one namespace are known to lie. At least 4. */
   readonly changeRangesMax: number;
+  /** Number of watched namespaces for which a node remembers how far it has searched the log for their removal. */
+  readonly removalSearchesMax: number;
   /** The log keeps the changes that a watch has asked for, or would get, for one to two times this many milliseconds. */
   readonly watchHoldMs: number;
   /** Most namespaces whose watches hold the log. */
@@ -159,6 +161,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   keyEntryBytesMax: 4 << 20,
   keyChangesBytes: 1 << 20,
   changeRangesMax: 128,
+  removalSearchesMax: 4096,
   // Longer than the time between two keep-alives, and less than half of the time that a pass of compaction waits.
   watchHoldMs: 20_000,
   watchHoldsMax: 10_000,

@@ -53,7 +53,11 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "test/fault/debian-package.test.ts installs the package",
   ],
   ["docs/operating/deploy.md", "docker", "the commands need Docker"],
-  ["docs/operating/recovery.md", "ayder backup /var/lib/ayder before", "test/fault/bad-entry.test.ts runs the commands"],
+  [
+    "docs/operating/recovery.md",
+    "ayder backup /var/lib/ayder before",
+    "test/fault/bad-entry.test.ts runs the commands",
+  ],
   ["docs/operating/secrets.md", "", "test/fault/cluster/certificates.test.ts runs the commands"],
   ["docs/operating/tls.md", "openssl", "test/support/certificates/authority.ts runs the commands"],
   ["docs/operating/tls.md", "ayder backup https:", WITH_SETUP],

@@ -86,6 +86,7 @@ const BROKER: Choices<BrokerTuning> = {
   keyEntryBytesMax: [],
   keyChangesBytes: [1, 2000],
   changeRangesMax: [4, 8],
+  removalSearchesMax: [1, 4],
   watchHoldMs: [0, 200],
   watchHoldsMax: [1],
 

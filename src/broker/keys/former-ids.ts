@@ -44,7 +44,7 @@ export class FormerIds {
     this.#searches.delete(name);
     this.#searches.set(name, search);
     const [oldest = name] = this.#searches.keys();
-    if (this.#searches.size > this.#tuning.changeRangesMax) this.#searches.delete(oldest);
+    if (this.#searches.size > this.#tuning.removalSearchesMax) this.#searches.delete(oldest);
     return this.#continue(name, search, until);
   }
 

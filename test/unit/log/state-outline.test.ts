@@ -3,7 +3,11 @@
 import { expect, test } from "bun:test";
 import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
 import { StateOutline } from "../../../src/log/repair/state-outline.ts";
-import { CommandCursor, type ControlCommand, putCommand } from "../../../src/model/command-codec.ts";
+import {
+  CommandCursor,
+  type ControlCommand,
+  putCommand,
+} from "../../../src/model/command-codec.ts";
 
 /** The commands that a repair adds to these. */
 function mends(...commands: ControlCommand[]): ControlCommand[] {

@@ -100,7 +100,7 @@ export interface ReplicaTuning {
   readonly refusedWarnMs: number;
   /** A larger control message is sent as bulk: the urgent queue refuses what exceeds its size, and heartbeats would wait for it. */
   readonly urgentBytesMax: number;
-  /** Milliseconds after which a missing piece of a snapshot file is requested again. */
+  /** Milliseconds without a piece of a snapshot file after which the missing ones are requested again. Doubles each time. */
   readonly pieceAgainMs: number;
   /** Milliseconds after which the leader repeats a snapshot offer to a follower that requests no files. */
   readonly offerAgainMs: number;

@@ -37,10 +37,10 @@ interface Fetching {
   file: number;
   position: number;
   /** Pieces that were requested and have not arrived, by file and position. */
-  readonly awaited: Map<
-    string,
-    { readonly file: number; readonly position: number; askedMs: number }
-  >;
+  readonly awaited: Map<string, { readonly file: number; readonly position: number }>;
+  /** When a piece last arrived or was requested, and after how long a silence the awaited ones are requested again. */
+  activeMs: number;
+  againMs: number;
   /** By file that has begun: the number of its pieces that are not written yet. */
   readonly unwritten: Map<number, number>;
   /** Number of pieces that are being written, and of files that are being verified. */
@@ -90,6 +90,8 @@ export class FileReceiver {
     const receiving = this.#receiving;
     if (receiving?.from !== from) return;
     receiving.isUnsure = true;
+    if (receiving.fetching !== undefined)
+      receiving.fetching.againMs = this.#options.tuning.pieceAgainMs;
     this.#askList(receiving);
   }
 
@@ -146,6 +148,8 @@ export class FileReceiver {
       file: 0,
       position: 0,
       awaited: new Map(),
+      activeMs: nowMs(),
+      againMs: this.#options.tuning.pieceAgainMs,
       unwritten: new Map(),
       writing: 0,
       verifying: 0,
@@ -170,7 +174,8 @@ export class FileReceiver {
       const offered = incoming.files[file];
       if (offered === undefined) break;
       if (position === 0) fetching.unwritten.set(file, Math.ceil(offered.bytes / PIECE_BYTES));
-      awaited.set(`${file} ${position}`, { file, position, askedMs: nowMs() });
+      awaited.set(`${file} ${position}`, { file, position });
+      fetching.activeMs = nowMs();
       sendControl(from, { kind: "wantPiece", index, list, file, position });
       fetching.position += PIECE_BYTES;
       if (fetching.position >= offered.bytes) {
@@ -191,6 +196,7 @@ export class FileReceiver {
     const { file, position } = head;
     // Ignore a file piece with a wrong checksum. The piece is requested again later.
     if (fetching === undefined || pieceChecksum(bytes) !== head.checksum) return;
+    fetching.activeMs = this.#options.nowMs();
     if (!fetching.awaited.delete(`${file} ${position}`)) return;
     fetching.writing += 1;
     fetching.bytes += bytes.length;
@@ -276,11 +282,11 @@ export class FileReceiver {
       if (now - receiving.askedMs >= tuning.pieceAgainMs) this.#askList(receiving);
       return;
     }
-    for (const piece of fetching.awaited.values()) {
-      if (now - piece.askedMs < tuning.pieceAgainMs) continue;
-      piece.askedMs = now;
-      const { file, position } = piece;
+    // On a slow link the pieces are only late, and their duplicates would delay all later ones. So wait longer each time.
+    if (now - fetching.activeMs < fetching.againMs) return;
+    fetching.activeMs = now;
+    fetching.againMs = Math.min(2 * fetching.againMs, tuning.filesGiveUpMs / 2);
+    for (const { file, position } of fetching.awaited.values())
       sendControl(from, { kind: "wantPiece", index, list: fetching.list, file, position });
-    }
   }
 }

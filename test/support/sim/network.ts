@@ -20,14 +20,17 @@ export interface SimNetworkOptions {
   readonly breaksPerMillion?: number;
   /** How many in a million simulated connections stall for a while, per millisecond; default 0. */
   readonly clogsPerMillion?: number;
+  /** Speed of each connection; default one gigabit per second. */
+  readonly bytesPerSecond?: number;
+  /** Bytes that may wait for a connection, and so the size of the largest urgent message; default as in the real transport. */
+  readonly unsentBytesMax?: number;
 }
 
-const UNSENT_BYTES_MAX = 1_048_576;
+/** The speed of a link, and the transport's limit, in production. */
+export const LINK = { bytesPerSecond: 125_000_000, unsentBytesMax: 1_048_576 };
 const WINDOW_BYTES_MIN = 65_536;
 const WINDOW_BYTES_MAX = 4_194_304;
 const CLOG_MS_MAX = 2000;
-/** Transmission time of one byte, at one gigabit per second. */
-const MS_PER_BYTE = 8e-6;
 /** Shortest time without messages after which a node closes a simulated connection. */
 const SILENCE_MS_MIN = 1000;
 const SILENCE_MS_MAX = 4000;
@@ -75,6 +78,8 @@ export class SimNetwork {
   readonly #options: Required<SimNetworkOptions>;
   readonly #nodes = new Map<string, SimTransport>();
   readonly #blocked = new Set<string>();
+  /** The speed of the connections to a node, if it is lower than that of the others. */
+  readonly #throttled = new Map<string, number>();
   #streams: Stream[] = [];
   /** Whether the network has a connection of which both sides are closed. */
   #hasClosed = false;
@@ -82,7 +87,13 @@ export class SimNetwork {
 
   constructor(prng: Prng, options: SimNetworkOptions = {}) {
     this.#prng = prng;
-    this.#options = { latencyMsMax: 20, breaksPerMillion: 0, clogsPerMillion: 0, ...options };
+    this.#options = {
+      latencyMsMax: 20,
+      breaksPerMillion: 0,
+      clogsPerMillion: 0,
+      ...LINK,
+      ...options,
+    };
   }
 
   /** Returns a node's simulated transport. Creates a new transport if the previous one was closed or has crashed. */
@@ -139,6 +150,11 @@ export class SimNetwork {
       if (isWhole) stream.breakMs = NEVER;
       this.#touch(stream);
     }
+  }
+
+  /** Limits the speed at which a node receives the messages that are sent from now on. */
+  throttle(to: string, bytesPerSecond: number): void {
+    this.#throttled.set(to, Math.min(bytesPerSecond, this.#options.bytesPerSecond));
   }
 
   /** Stops the simulated network's random faults: from now on, connections neither break nor stall by chance. */
@@ -204,12 +220,14 @@ export class SimNetwork {
 
   send(stream: Stream, priority: "urgent" | "bulk", bytes: Uint8Array): boolean {
     const unsent = Math.max(0, stream.bytes[priority] - stream.windowBytes);
-    if (unsent + (priority === "urgent" ? bytes.length : 0) > UNSENT_BYTES_MAX) return false;
+    if (unsent + (priority === "urgent" ? bytes.length : 0) > this.#options.unsentBytesMax)
+      return false;
     const queue = stream.flights[priority];
     const after = queue.at(-1)?.readyMs ?? 0;
     const jitterMs = this.#prng.below(this.#options.latencyMsMax + 1) / 4;
     const sentMs = Math.max(after, this.nowMs + stream.latencyMs + jitterMs);
-    queue.push({ bytes, readyMs: sentMs + bytes.length * MS_PER_BYTE });
+    const bytesPerSecond = this.#throttled.get(stream.to.id) ?? this.#options.bytesPerSecond;
+    queue.push({ bytes, readyMs: sentMs + bytes.length * (1000 / bytesPerSecond) });
     stream.bytes[priority] += bytes.length;
     if (queue.length === 1) this.#touch(stream);
     return true;
@@ -321,7 +339,9 @@ export class SimNetwork {
       to,
       fromHello: hello,
       latencyMs: this.#prng.below(this.#options.latencyMsMax + 1),
-      windowBytes: this.#drawn(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX),
+      windowBytes:
+        this.#drawn(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) *
+        (this.#options.unsentBytesMax / LINK.unsentBytesMax),
       flights: { urgent: [], bulk: [] },
       bytes: { urgent: 0, bulk: 0 },
       senderEndMs: NEVER,

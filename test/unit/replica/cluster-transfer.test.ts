@@ -254,3 +254,16 @@ test("a message that the queue of a connected peer refuses is reported, once in 
   expect(said(leader, "peer_send_refused")).toMatchObject([{ node: wiped.id, kind: "listPiece" }]);
   expectWhole();
 });
+
+test("a follower on a slow link does not ask again for pieces that are on their way", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const files = offeredBy(leader);
+  // The pieces that are requested together take several times `pieceAgainMs`.
+  cluster.network.throttle(wiped.id, 60_000);
+  wiped.start();
+  const seen = watch(wiped);
+  cluster.until(() => wiped.hasSaid("files_installed"), 300_000);
+
+  expect(seen.pieces).toBe(files.length);
+  expectWhole();
+});

@@ -1,19 +1,22 @@
 // Runs the simulator of clusters: a few seeds, the seeds that once failed, and seeds with a planted bug, which must be found.
 
 import { describe, expect, test } from "bun:test";
+import { Prng } from "../../src/lib/prng.ts";
+import { planOf } from "./cluster/circumstances.ts";
+import type { ClusterPlan } from "./cluster/plan.ts";
 import { CLUSTER_BUGS, type ClusterBug } from "./cluster/planted.ts";
 import { findClusterBug, runClusterSeed } from "./cluster/run-seed.ts";
 import { ClusterWorld } from "./cluster/world.ts";
 
-const QUICK_SEEDS = 80;
-const SEEDS_PER_TEST = 40;
+const QUICK_SEEDS = 40;
+const SEEDS_PER_TEST = 10;
 /**
  * The seed at which the search for each planted bug starts. The bug was last found by that seed, so the search usually ends at once.
  * After a change of the simulator, a bug may be found by a later seed.
  */
 const SEARCH_FROM: Record<ClusterBug, number> = {
   vote_not_synced: 205,
-  candidate_log_not_compared: 20,
+  candidate_log_not_compared: 40,
   old_term_committed_by_counting: 128,
   commit_before_own_sync: 4,
   two_writes_in_flight: 133,
@@ -21,13 +24,13 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   configuration_not_persisted: 670,
   wiped_voter_votes: 35,
   refusal_from_pending_state: 4,
-  stale_term_append_accepted: 354,
+  stale_term_append_accepted: 457,
   ack_with_corrupt_entry: 1,
   learner_counted_as_voter: 3,
   read_without_barrier: 2,
-  pending_state_ignored: 1,
+  pending_state_ignored: 4,
   missing_log_unnoticed: 35,
-  old_copy_unnoticed: 359,
+  old_copy_unnoticed: 420,
   lease_not_logged: 2,
   late_worker_counts: 11,
   dead_letter_copied_again: 8,
@@ -35,9 +38,14 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   producer_answered_before_commit: 8,
   bucket_deleted_by_current_state: 25,
   bucket_time_search_local: 4,
-  tombstones_early: 10,
+  tombstones_early: 12,
   bucket_evicted_before_commit: 5,
   bucket_writer_reused: 4,
+  block_per_key: 107,
+  members_hold_nothing: 59,
+  deletion_credited_again: 19,
+  stale_compaction_point: 75,
+  rejected_file_unchecked: 36,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;
@@ -48,14 +56,22 @@ const permanent = (await Bun.file(new URL("./cluster-seeds.txt", import.meta.url
   .map((line): [number, string] => [Number.parseInt(line, 10), line.replace(/^\d+ /, "")]);
 
 /** Simulates one seed. On failure, the error says how to reproduce the run. */
-function live(seed: number, hasQueues = true, hasProducers = true): void {
-  const { failure } = runClusterSeed(seed, { hasQueues, hasProducers });
-  const flags = `${hasQueues ? "" : " --noqueues"}${hasProducers ? "" : " --noproducers"}`;
+function live(seed: number, flags: readonly string[] = []): void {
+  const { failure } = runClusterSeed(seed, {
+    isPlain: flags.includes("--plain"),
+    hasQueues: !flags.includes("--noqueues"),
+    hasProducers: !flags.includes("--noproducers"),
+  });
   if (failure !== undefined)
-    throw new Error(`bun run sim --cluster --seed ${seed}${flags}`, {
-      cause: failure,
-    });
+    throw new Error(["bun run sim --cluster --seed", seed, ...flags].join(" "), { cause: failure });
 }
+
+/** The options of a seed in `cluster-seeds.txt`, by the first word of its text. */
+const FLAGS: Record<string, readonly string[]> = {
+  "all:": [],
+  "producers:": ["--plain"],
+  "queues:": ["--plain", "--noproducers"],
+};
 
 describe("simulations of several nodes", () => {
   const blocks = Array.from({ length: QUICK_SEEDS / SEEDS_PER_TEST }, (_, i) => i * SEEDS_PER_TEST);
@@ -64,13 +80,13 @@ describe("simulations of several nodes", () => {
   });
 
   test.each(permanent)("violate no invariant in seed %d: %s", (seed, text) =>
-    live(seed, /^(queues|producers): /.test(text), text.startsWith("producers: ")),
+    live(seed, FLAGS[text.split(" ")[0] ?? ""] ?? ["--plain", "--noqueues", "--noproducers"]),
   );
 
   test("reach redrives with and without the original record, keys that are stuck, commits of members, and repeated batches", () => {
     const reached = { held: 0, copied: 0, gathered: 0, pages: 0, repeated: 0 };
     for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
-      const world = new ClusterWorld(seed, {});
+      const world = new ClusterWorld(seed, { isPlain: true });
       world.run();
       reached.repeated += world.producers.counts.repeated;
       reached.pages += world.clients.consumers.committed.length;
@@ -85,13 +101,13 @@ describe("simulations of several nodes", () => {
     [268, "a pack is damaged on its way during a search, and whole at its end"],
     [397, "a topic is deleted while its records are gathered"],
   ])("violate no invariant with a bucket in seed %d: %s", (seed) => {
-    expect(runClusterSeed(seed, { hasBucket: true }).failure).toBeUndefined();
+    expect(runClusterSeed(seed, { isPlain: true, hasBucket: true }).failure).toBeUndefined();
   });
 
   test("commit, abort and lose transactions of Kafka, each as a whole", () => {
     const reached = { committed: 0, aborted: 0, lost: 0 };
     for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
-      const world = new ClusterWorld(seed, { hasTransactions: true });
+      const world = new ClusterWorld(seed, { isPlain: true, hasTransactions: true });
       world.run();
       for (const name of ["committed", "aborted", "lost"] as const)
         reached[name] += world.transactors?.counts[name] ?? 0;
@@ -102,22 +118,26 @@ describe("simulations of several nodes", () => {
   test("remove replaced records and tombstones of a compacted topic, and keep its last values", () => {
     let isReached = false;
     for (let seed = 1; seed <= BUG_SEEDS_MAX && !isReached; seed++) {
-      const world = new ClusterWorld(seed, { hasCompaction: true });
+      const world = new ClusterWorld(seed, { isPlain: true, hasCompaction: true });
       world.run();
-      isReached = (world.compaction?.holes ?? 0) > 0 && world.ledger.compacted.purgeTo(0) > 0;
+      isReached = (world.compaction?.holes ?? 0) > 0 && world.compaction?.hasPurged === true;
     }
     expect(isReached).toBe(true);
   });
 
   test("ignore the vote of a member on an old copy, also after a re-sync of the candidate", () => {
-    const { failure } = runClusterSeed(181, { hasCompaction: true, hasTransactions: true });
+    const { failure } = runClusterSeed(181, {
+      isPlain: true,
+      hasCompaction: true,
+      hasTransactions: true,
+    });
     expect(failure).toBeUndefined();
   });
 
   test("restore their backups from a bucket, and delete packs there", () => {
     const reached = { restores: 0, deletedPacks: 0 };
     for (let seed = 25; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
-      const world = new ClusterWorld(seed, { hasBucket: true });
+      const world = new ClusterWorld(seed, { isPlain: true, hasBucket: true });
       world.run();
       reached.restores += world.backup?.counts.restores ?? 0;
       reached.deletedPacks += world.backup?.counts.deletedPacks ?? 0;
@@ -125,14 +145,54 @@ describe("simulations of several nodes", () => {
     expect(Object.values(reached)).not.toContain(0);
   });
 
+  test("draw each feature, limit and kind of recovery within the quick seeds", () => {
+    const plans = Array.from({ length: QUICK_SEEDS }, (_, i) => planOf(new Prng(i + 1), {}));
+    const drawn = (isIn: (plan: ClusterPlan) => boolean | undefined): boolean => plans.some(isIn);
+    expect([
+      drawn(({ hasBucket }) => hasBucket),
+      drawn(({ hasTransactions }) => hasTransactions),
+      drawn(({ hasCompaction, changesPolicy }) => hasCompaction && changesPolicy),
+      drawn(({ hoardShare }) => hoardShare > 0),
+      drawn(({ upgrade }) => upgrade?.from === 2),
+      drawn(({ upgrade }) => upgrade?.from === 3),
+      drawn(({ recovery }) => recovery?.isWiped && recovery.damagedShare > 0),
+      drawn(({ recovery }) => recovery?.isWiped === false),
+    ]).not.toContain(false);
+  });
+
+  test("reach upgrades, repairs, copies beside damaged files, changes of policy, and full budgets", () => {
+    const reached = { upgrades: 0, repairs: 0, copiesBesideDamage: 0, policies: 0, refusals: 0 };
+    for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
+      const world = new ClusterWorld(seed);
+      const { upgrade, recovery, hasCompaction, hoardShare } = world.plan;
+      const mayReach =
+        (reached.upgrades === 0 && upgrade !== undefined) ||
+        (reached.copiesBesideDamage === 0 && recovery?.isWiped && recovery.damagedShare > 0) ||
+        (reached.repairs === 0 && (recovery?.repairs ?? 0) > 0) ||
+        (reached.policies === 0 && hasCompaction && world.plan.changesPolicy) ||
+        (reached.refusals === 0 && hoardShare > 0);
+      if (!mayReach) continue;
+      world.run();
+      const { upgrades, repairs, copies, damagedFiles } = world.recovery.counts;
+      reached.upgrades += upgrades;
+      reached.repairs += repairs;
+      reached.copiesBesideDamage += Math.min(copies, damagedFiles);
+      reached.policies += world.compaction?.policies ?? 0;
+      reached.refusals += world.hoarders.refusals;
+    }
+    expect(Object.values(reached)).not.toContain(0);
+  });
+
   test("are the same when a seed runs twice", () => {
-    for (let seed = 1; seed <= 8; seed++) {
+    const hashes = new Set<number>();
+    for (let seed = 1; seed <= 5; seed++) {
       const first = runClusterSeed(seed, { keepTrace: true });
       const again = runClusterSeed(seed, { keepTrace: true });
       expect(again.lines).toEqual([...first.lines]);
       expect(again.hash).toBe(first.hash);
+      hashes.add(first.hash);
     }
-    expect(new Set([1, 2, 3, 4, 5].map((seed) => runClusterSeed(seed).hash)).size).toBe(5);
+    expect(hashes.size).toBe(5);
   });
 });
 

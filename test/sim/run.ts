@@ -3,14 +3,15 @@
 //   --seeds N [--from N]   many seeds; several processes can run different ranges at the same time
 //   --cluster              simulates a cluster instead of a single node
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
-//   --txn                  with --cluster: producers that use Kafka's transactions
+//   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
+//   --txn                  with --cluster: every seed has producers that use Kafka's transactions
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
-//   --bucket               with --cluster: the nodes have a bucket
-//   --compact              with --cluster: the clients use a compacted topic
+//   --bucket               with --cluster: every seed has a bucket
+//   --compact              with --cluster: every seed has a compacted topic
 //   --bug NAME             plants a bug and stops at the seed that finds it
 
 import { parseArgs } from "node:util";
-import { CLUSTER_BUGS, needsBucket, needsCompaction, needsProducers } from "./cluster/planted.ts";
+import { CLUSTER_BUGS, optionsFor } from "./cluster/planted.ts";
 import { findClusterBug, runClusterSeed } from "./cluster/run-seed.ts";
 import { BUGS } from "./planted.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
@@ -26,6 +27,7 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
     usage: { type: "boolean", default: false },
+    plain: { type: "boolean", default: false },
     txn: { type: "boolean", default: false },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
@@ -75,16 +77,14 @@ function usageRun(name: string | undefined): Run {
 
 function clusterRun(name: string | undefined): Run {
   const bug = bugOf(CLUSTER_BUGS, name);
-  const hasProducers = bug === undefined ? !values.noproducers : needsProducers(bug);
-  values.bucket ||= bug !== undefined && needsBucket(bug);
-  values.compact ||= bug !== undefined && needsCompaction(bug);
   const options = {
-    bug,
+    isPlain: values.plain,
     hasCompaction: values.compact,
     hasQueues: !values.noqueues,
-    hasProducers,
+    hasProducers: !values.noproducers,
     hasTransactions: values.txn,
     hasBucket: values.bucket,
+    ...(bug && optionsFor(bug)),
   };
   return (seed, keepTrace) => runClusterSeed(seed, { ...options, keepTrace });
 }
@@ -140,16 +140,18 @@ function report(result: SeedResult, withTrace: boolean): number {
   const { failure } = result;
   console.log(failure instanceof Error ? (failure.stack ?? failure.message) : failure);
   const commit = Bun.spawnSync(["git", "rev-parse", "--short", "HEAD"]).stdout.toString().trim();
-  const kind = values.usage
-    ? " --usage"
-    : values.cluster
-      ? ` --cluster${values.txn ? " --txn" : ""}`
-      : "";
-  const queues = values.noqueues ? " --noqueues" : "";
-  const producers = values.noproducers ? " --noproducers" : "";
+  const names = [
+    "usage",
+    "cluster",
+    "plain",
+    "txn",
+    "noqueues",
+    "noproducers",
+    "bucket",
+    "compact",
+  ] as const;
+  const flags = names.flatMap((name) => (values[name] ? ` --${name}` : [])).join("");
   const planted = values.bug === undefined ? "" : ` --bug ${values.bug}`;
-  console.log(
-    `bun run sim${kind} --seed ${result.seed}${queues}${producers}${values.bucket ? " --bucket" : ""}${values.compact ? " --compact" : ""}${planted} # at ${commit}`,
-  );
+  console.log(`bun run sim${flags} --seed ${result.seed}${planted} # at ${commit}`);
   return 1;
 }

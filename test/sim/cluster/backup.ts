@@ -66,7 +66,7 @@ export class BackupJudge {
     this.#world = world;
     this.#bucket = bucket;
     this.#prng = prng;
-    world.ledger.onEntry = (index, state) => this.#applied(index, state);
+    world.ledger.onEntry.push((index, state) => this.#applied(index, state));
     const { onChange } = bucket.store;
     bucket.store.onChange = (key, bytes) => {
       onChange(key, bytes);

@@ -79,6 +79,16 @@ export interface Client {
   target: ClusterNode | undefined;
 }
 
+/** What some clients do in a healed cluster, in place of their usual requests. */
+interface Errand {
+  /** How many clients take part. */
+  readonly count: number;
+  /** Pause of a client between two requests, in milliseconds. */
+  readonly pauseMs: number;
+  /** Starts a client's next request. */
+  readonly begin: (client: Client) => void;
+}
+
 export class Clients {
   readonly produces: Produce[] = [];
   /** The clients' reads and offset commits with their results, for the linearizability check. Produce requests are in `produces`. */
@@ -106,6 +116,7 @@ export class Clients {
   /** Whether the simulated clients have stopped starting new requests. */
   isClosing = false;
   acknowledged = 0;
+  #errand: Errand | undefined;
 
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
@@ -166,6 +177,22 @@ export class Clients {
       client.nextMs = Math.min(client.nextMs, soonMs);
       if (client.call !== undefined) client.call.giveUpMs = Math.min(client.call.giveUpMs, soonMs);
     }
+  }
+
+  /** Makes clients that have stopped begin again, with an errand. */
+  reopen(errand: Errand): void {
+    this.isClosing = false;
+    this.#errand = errand;
+    for (const client of this.#clients)
+      client.nextMs = client.id < errand.count ? this.#world.now : NEVER;
+  }
+
+  /** Starts a produce request to any topic, or with the chance `deleteShare` a deletion of its old records. */
+  write(client: Client, deleteShare: number): void {
+    const alive = [...this.#world.ledger.topics.values()].filter((topic) => topic.isAlive);
+    if (alive.length === 0) this.#create(client);
+    else if (this.#prng.chance(deleteShare)) this.#deleteBefore(client, this.#pick(alive));
+    else this.#produce(client, this.#pick(alive));
   }
 
   // -- Sending, retrying and completing a client's request
@@ -266,7 +293,8 @@ export class Clients {
     client.call = undefined;
     const detail = outcome.kind === "refused" ? outcome.code : "";
     this.#world.trace.event("done", `c${client.id} ${call.what}: ${outcome.kind} ${detail}`);
-    client.nextMs = this.#world.now + this.#prng.below(this.#world.plan.thinkMsMax + 1);
+    const pauseMs = this.#errand?.pauseMs ?? this.#prng.below(this.#world.plan.thinkMsMax + 1);
+    client.nextMs = this.#world.now + pauseMs;
     call.end(outcome, call);
     if (this.isClosing) client.nextMs = NEVER;
   }
@@ -316,6 +344,10 @@ export class Clients {
       client.nextMs = NEVER;
       return;
     }
+    if (this.#errand !== undefined) {
+      this.#errand.begin(client);
+      return;
+    }
     const alive = [...ledger.topics.values()].filter((topic) => topic.isAlive);
     if (alive.length === 0) {
       this.#create(client);
@@ -324,6 +356,7 @@ export class Clients {
     const topic = this.#pick(alive);
     if (this.#world.isHealed) this.#produce(client, topic);
     else if (this.#world.compaction?.isNext() === true) this.#world.compaction.begin(client);
+    else if (this.#world.hoarders.isNext()) this.#world.hoarders.begin(client);
     else if (this.#rockets.isNext()) this.#rockets.begin(client);
     else if (this.consumers.isNext()) this.consumers.begin(client, topic);
     else if (this.queues.isNext()) this.queues.begin(client, topic);

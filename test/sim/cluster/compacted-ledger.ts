@@ -40,6 +40,16 @@ export class CompactedLedger {
     return this.#partitions[partition];
   }
 
+  /** The offset below which retention has deleted the records of a partition. */
+  floor(partition: number): number {
+    return this.#state.byName(COMPACTED)?.startOffset[partition] ?? 0;
+  }
+
+  /** Whether the topic's present policy includes `compact`. */
+  get isCompacted(): boolean {
+    return this.#state.byName(COMPACTED)?.settings.isCompacted === true;
+  }
+
   purgeTo(partition: number): number {
     return this.#state.byName(COMPACTED)?.marks.get(partition)?.purgeTo ?? 0;
   }

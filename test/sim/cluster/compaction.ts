@@ -2,6 +2,7 @@
 
 import { encodeText } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import { succeed } from "../../../src/lib/result.ts";
 import { emptyRequest } from "../../../src/model/produce.ts";
 import { RecordCursor, traitsOf } from "../../../src/model/record.ts";
 import { claim } from "../shadow.ts";
@@ -13,6 +14,7 @@ import type { ClusterPlan } from "./plan.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const PARTITIONS = 2;
+const POLICIES = ["compact", "compact,delete", "compact,delete", "delete"];
 
 /** Changes a plan so that passes are frequent, and often need several windows. */
 export function withCompaction(drawn: ClusterPlan, prng: Prng): ClusterPlan {
@@ -38,6 +40,10 @@ export function withCompaction(drawn: ClusterPlan, prng: Prng): ClusterPlan {
 export class CompactedCalls {
   /** Number of offsets that reads have found empty. */
   holes = 0;
+  /** Number of acknowledged changes of the policy. */
+  policies = 0;
+  /** Whether a replay has found that tombstones may be removed. */
+  hasPurged = false;
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #keys: number;
@@ -78,6 +84,10 @@ export class CompactedCalls {
       });
       return;
     }
+    if (this.#world.plan.changesPolicy && prng.chance(0.06)) {
+      this.#changePolicy(client);
+      return;
+    }
     const node = nodes[prng.below(nodes.length)] as ClusterNode;
     if (node.replica?.isReady === true && !node.isPaused)
       this.#world.guard(node, () => {
@@ -86,6 +96,24 @@ export class CompactedCalls {
           this.#world.later(node, this.#replay(node, prng.below(PARTITIONS)), () => undefined);
       });
     this.#write(client, topicId);
+  }
+
+  #changePolicy(client: Client): void {
+    const pick = (values: readonly string[]) => values[this.#prng.below(values.length)];
+    const changes = new Map([
+      ["cleanup.policy", pick(POLICIES)],
+      ["retention.ms", pick(["-1", "-1", "1500"])],
+      ["retention.bytes", pick(["-1", "500", "3000"])],
+    ]);
+    this.#world.clients.ask(client, {
+      what: `configure ${COMPACTED} ${[...changes.values()].join(" ")}`,
+      isRepeatable: true,
+      ask: ({ broker }) =>
+        broker?.configureTopics([{ name: COMPACTED, changesOf: () => succeed(changes) }]),
+      judge: ([outcome]) => {
+        if (outcome?.ok === true) this.policies += 1;
+      },
+    });
   }
 
   #write(client: Client, topicId: number): void {
@@ -145,14 +173,21 @@ export class CompactedCalls {
     // A node that was no member, or had other files, when the members were asked is not clean yet. It keeps its tombstones.
     const wasAsked = members.has(node) && !plan.faults.copy && !plan.faults.members;
     const purgedTo = wasAsked ? compacted.purgeTo(partition) : 0;
+    this.hasPurged ||= compacted.purgeTo(partition) > 0;
     const end = broker.partition(topicId, partition).nextOffset;
     const version = node.replica?.log.keys.version;
     const found = new Map<number, KeyedRecord>();
     const cursor = new RecordCursor();
-    for (let offset = 0; offset < end; ) {
+    let floor = broker.partition(topicId, partition).startOffset;
+    for (let offset = floor; offset < end; ) {
       const request = { topicId, partition, offset, maxRecords: 1000, maxBytes: 1 << 18 };
       const from = offset;
-      const take = ({ slices }: Awaited<ReturnType<typeof broker.read>>): void => {
+      const take = ({ slices, startOffset }: Awaited<ReturnType<typeof broker.read>>): void => {
+        floor = Math.max(floor, startOffset);
+        if (offset < floor) {
+          offset = floor;
+          return;
+        }
         for (const slice of slices) {
           claim(slice.baseOffset <= offset, `${where} has a gap at ${offset}`);
           for (cursor.open(slice).skipTo(offset); cursor.next(); )
@@ -171,8 +206,10 @@ export class CompactedCalls {
       claim(offset > from, `${where} ends at ${from} of ${end}`);
     }
     const records = compacted.recordsOf(partition);
+    claim(floor <= compacted.floor(partition), `${where} begins at ${floor}`);
     const last = new Map(records.map(({ key }, offset) => [key, offset]));
     for (const [offset, { key, value }] of records.slice(0, end).entries()) {
+      if (offset < floor) continue;
       const read = found.get(offset);
       const lastOffset = last.get(key) ?? -1;
       if (read === undefined) {
@@ -209,6 +246,7 @@ export class CompactedCalls {
       for (let partition = 0; partition < PARTITIONS; partition++) {
         const records = ledger.compacted.recordsOf(partition);
         const { length } = records;
+        const floor = ledger.compacted.floor(partition);
         const { replica } = node;
         const version = replica?.log.keys.version;
         const isCurrent = replica?.isReady === true && replica.appliedIndex === ledger.lastIndex;
@@ -216,17 +254,20 @@ export class CompactedCalls {
         if (
           found === undefined ||
           records.length !== length ||
+          ledger.compacted.floor(partition) !== floor ||
           replica?.log.keys.version !== version
         ) {
           isDone = false;
           continue;
         }
-        const values = valuesOf(records);
+        const values = valuesOf(records.slice(floor));
         claim(
           Bun.deepEquals(valuesOf(found.values()), values),
           `A replay of partition ${partition} at ${node.id} gives other values than were written`,
         );
-        if (found.size === values.size + Number(records.at(-1)?.value === null)) continue;
+        const endsWithTombstone = length > floor && records.at(-1)?.value === null;
+        if (!ledger.compacted.isCompacted || found.size === values.size + Number(endsWithTombstone))
+          continue;
         isDone = false;
         this.#world.guard(node, () => node.broker?.compact());
       }

@@ -58,6 +58,7 @@ export class Invariants {
     const { replica } = node;
     if (replica === undefined) return;
     this.#order(node);
+    this.#world.budgets.look(node);
     // A correct leader writes only valid changes of the key-value store to the log.
     claim(
       replica.kv.irregularChanges === 0,
@@ -132,6 +133,13 @@ export class Invariants {
       );
     }
     if (commitIndex > marks.commitIndex && raft.role === "leader") this.#isOnQuorum(node);
+    const compactedIndex = log.segments.compacted.index;
+    if (compactedIndex < marks.compactedIndex)
+      claim(
+        false,
+        `${node.id} had compacted up to ${marks.compactedIndex}, and goes back to ${compactedIndex}`,
+      );
+    marks.compactedIndex = compactedIndex;
     marks.commitIndex = commitIndex;
     marks.appliedIndex = appliedIndex;
     marks.syncedIndex = syncedIndex;

@@ -389,9 +389,9 @@ export class KeyCalls {
           expected: expectedCas < 0 ? undefined : expectedCas,
         };
       });
-    const states = [...this.#world.ledger.keyStates()].map(
-      ([key, known]): Operation => ({ kind: "keyStates", key, states: known }),
-    );
+    const states = [...this.#world.ledger.keyStates()]
+      .filter(([key]) => NAMESPACES.some((name) => key.startsWith(`${name}/`)))
+      .map(([key, known]): Operation => ({ kind: "keyStates", key, states: known }));
     return [...writes, ...this.seen, ...states];
   }
 }

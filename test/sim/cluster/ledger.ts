@@ -81,8 +81,8 @@ export class Ledger {
   /** All Raft memberships of the simulated cluster, in the order of their commits. */
   readonly memberships: { readonly index: number; readonly membership: Membership }[] = [];
   records = 0;
-  /** Called with the state after each new entry. */
-  onEntry: (index: number, state: TopicsState) => void = () => undefined;
+  /** Each is called with the state after each new entry. */
+  readonly onEntry: ((index: number, state: TopicsState) => void)[] = [];
   /** Called with each position of a Kafka client, and the index of its entry. */
   onPosition: (group: string, offset: number, index: number) => void = () => undefined;
   /** Id of the in-memory topic, which is not in `topics`. */
@@ -92,12 +92,15 @@ export class Ledger {
   readonly queues = new QueueLedger((index) => this.at(index)?.timestampMs ?? 0);
   readonly #produceOf: (id: number) => Produce | undefined;
   readonly #levelUnknownTo: (level: number) => string | undefined;
+  /** Ids of the existing topics that are not in `topics`. */
+  readonly #otherTopics = new Set<number>();
   #featureLevel = 0;
-  readonly #state = new TopicsState();
+  /** The state that the production code makes of the committed entries. */
+  readonly state = new TopicsState();
   /** The compacted topic, which is not in `topics`. */
-  readonly compacted = new CompactedLedger(this.#state);
-  readonly #kv = new KvState();
-  readonly #applier = new Applier(this.#state, this.#kv, 0);
+  readonly compacted = new CompactedLedger(this.state);
+  readonly kv = new KvState();
+  readonly #applier = new Applier(this.state, this.kv, 0);
   readonly #commands = new CommandCursor();
   readonly #cursor = new RecordCursor();
   readonly #key = new KvReader();
@@ -146,7 +149,7 @@ export class Ledger {
     const copy = bytes.slice(at, at + header.bytes);
     applyFirst.call(this.#applier, copy, viewOf(copy), 0, header);
     if (header.kind === ENTRY_KIND.commands) this.#take(copy, header);
-    this.onEntry(index, this.#state);
+    for (const observe of this.onEntry) observe(index, this.state);
   }
 
   /** Checks that a node's log entry equals the committed entry at the same index. */
@@ -160,12 +163,12 @@ export class Ledger {
 
   /** Number of keys in the key-value store that have an expiry time. */
   get deadlineCount(): number {
-    return this.#kv.deadlineCount;
+    return this.kv.deadlineCount;
   }
 
   /** Hash of the replicated state after applying all committed log entries. */
   hash(): string {
-    return hashState(this.#state, this.#kv);
+    return hashState(this.state, this.kv);
   }
 
   /** Finds a topic that has not been deleted, by name. */
@@ -287,14 +290,14 @@ export class Ledger {
     const place = viewOf(value).getUint32(4, true);
     claim(produce?.isRecord(place, value, cursor) === true, `The copy for ${to} has other bytes`);
     const copy = { produce, place, copiedFor: to.split("/")[2] ?? "" };
-    this.queues.copied(topic, copy);
+    this.queues.copied(topic, copy, this.#featureLevel >= FEATURE.queueReturns);
     return copy;
   }
 
   #keyChanged(): void {
     const { bytes, namespaceId, cas, isPut, keyStart, keyEnd, valueStart, valueEnd } = this.#key;
     const key = decodeText(bytes.subarray(keyStart, keyEnd));
-    const name = `${this.#kv.byId(namespaceId)?.name}/${key}`;
+    const name = `${this.kv.byId(namespaceId)?.name}/${key}`;
     const states = this.#keyStates.get(name) ?? new Map<number, string | undefined>();
     this.#keyStates.set(name, states);
     claim(!states.has(cas), `Key ${name} has cas ${cas} twice`);
@@ -310,6 +313,13 @@ export class Ledger {
   /** The current version and value of a key, according to the committed log entries. */
   keyState(name: string): { readonly cas: number; readonly value: string | undefined } | undefined {
     return this.#keyState.get(name);
+  }
+
+  /** The namespace and the name of each key that has a value. */
+  liveKeys(): (readonly [string, string])[] {
+    return [...this.#keyState]
+      .filter(([, { value }]) => value !== undefined)
+      .map(([name]) => [name.slice(0, name.indexOf("/")), name.slice(name.indexOf("/") + 1)]);
   }
 
   #commit(commands: CommandCursor): void {
@@ -368,6 +378,11 @@ export class Ledger {
           return;
         }
         claim(this.byName(command.name) === undefined, `Topic ${command.name} was created twice`);
+        if (
+          command.mode === modeNumber("rocket") ||
+          [COMPACTED, DEAD_LETTERS].includes(command.name)
+        )
+          this.#otherTopics.add(command.topicId);
         if (command.mode === modeNumber("rocket")) {
           claim(this.rocketId === undefined, `Topic ${command.name} was created twice`);
           this.rocketId = command.topicId;
@@ -387,6 +402,7 @@ export class Ledger {
         });
         return;
       case "topicDeleted": {
+        if (this.#otherTopics.delete(command.topicId)) return;
         const topic = this.topics.get(command.topicId);
         claim(topic?.isAlive === true, `Topic ${command.topicId} was deleted and was not there`);
         topic.isAlive = false;

@@ -13,7 +13,6 @@ import type { Clock, Replica, Transport } from "../../../src/replica/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
-import { BROKER_LIMITS } from "../../support/sim/limits.ts";
 import { claim } from "../shadow.ts";
 import { plantClusterBug, plantedDisk } from "./planted.ts";
 import type { ClusterWorld } from "./world.ts";
@@ -49,6 +48,7 @@ interface Marks {
   commitIndex: number;
   appliedIndex: number;
   syncedIndex: number;
+  compactedIndex: number;
   configuration: Configuration | undefined;
 }
 
@@ -56,6 +56,7 @@ const NO_MARKS: Marks = {
   commitIndex: 0,
   appliedIndex: 0,
   syncedIndex: 0,
+  compactedIndex: 0,
   configuration: undefined,
 };
 
@@ -67,11 +68,13 @@ export class ClusterNode {
   replica: Replica | undefined;
   broker: Broker | undefined;
   /** The highest feature level that this simulated node's Ayder version supports. */
-  featureLevelMax = FEATURE_LEVEL;
+  featureLevelMax: number;
   /** How often the simulated node's process has started. */
   startNumber = 0;
   /** Number of `Replica` objects created so far. A process creates a new one after a re-sync has replaced its log. */
   generation = 0;
+  /** How often the node has begun to receive a copy of the leader's files. */
+  copies = 0;
   isUp = false;
   isPaused = false;
   /** Whether this node may have lost synced data because of an injected fault. */
@@ -126,6 +129,7 @@ export class ClusterNode {
     this.#diskPrng = prngs.disk;
     this.id = `n${index}`;
     this.priority = world.plan.priorities === "equal" ? 100 : 100 + index;
+    this.featureLevelMax = world.plan.upgrade?.from ?? FEATURE_LEVEL;
     this.disk = this.#newDisk();
   }
 
@@ -201,10 +205,9 @@ export class ClusterNode {
   /** Starts the simulated node's process. Throws if the start fails. */
   start(): void {
     // A restart may upgrade a node from the old Ayder version to the new version.
-    const isOld =
-      this.#world.plan.isUpgraded && (this.startNumber === 0 || this.featureLevelMax === 0);
-    if (isOld)
-      this.featureLevelMax = this.startNumber > 0 && this.#prng.chance(0.5) ? FEATURE_LEVEL : 0;
+    const { upgrade } = this.#world.plan;
+    if (this.featureLevelMax === upgrade?.from && this.startNumber > 0 && this.#prng.chance(0.5))
+      this.featureLevelMax = upgrade.to;
     this.startNumber += 1;
     this.isUp = true;
     this.startMs = NEVER;
@@ -273,7 +276,7 @@ export class ClusterNode {
       tuning: plan.tuning,
       settings,
       featureLevelMax: this.featureLevelMax,
-      brokerLimits: BROKER_LIMITS,
+      brokerLimits: plan.brokerLimits,
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onReplaced: () => {

@@ -25,7 +25,7 @@ export function withHistory(plan: ClusterPlan, prng: Prng): ClusterPlan {
     controlShare: Math.min(plan.controlShare, 0.1),
     hasRetention: prng.chance(0.5),
     isWasteful: false,
-    isUpgraded: false,
+    upgrade: undefined,
     limits: {
       ...plan.limits,
       segmentBytes,

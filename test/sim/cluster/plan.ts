@@ -3,8 +3,11 @@
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
+import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import type { NodeTuning } from "../../../src/node/mod.ts";
 import type { ClusterOptions } from "../../../src/replica/options.ts";
+import { BROKER_LIMITS } from "../../support/sim/limits.ts";
+import { LINK } from "../../support/sim/network.ts";
 import { drawTuning } from "../tuning.ts";
 
 /** The kinds of faults that one cluster simulation may inject. */
@@ -37,6 +40,20 @@ export interface ClusterFaultPlan {
   readonly copy: boolean;
   /** Whether a simulated operator adds, promotes and removes nodes, and transfers leadership. */
   readonly members: boolean;
+}
+
+/** The absence of a member of the healed cluster, and its return under load. */
+export interface RecoveryPlan {
+  /** Number of produce requests by which the log grows first. */
+  readonly writes: number;
+  /** Number of damaged files that are then found and repaired, one by one, beside reclaiming. */
+  readonly repairs: number;
+  readonly isWiped: boolean;
+  readonly awayMs: number;
+  /** The chance of each other voter to have a damaged file meanwhile. */
+  readonly damagedShare: number;
+  /** Speed of the links to the member. */
+  readonly bytesPerSecond: number;
 }
 
 /** The parameters of one cluster simulation, all derived from its seed. */
@@ -100,8 +117,22 @@ export interface ClusterPlan {
   readonly memberShare: number;
   /** Share of the produce requests whose records have a key. */
   readonly recordKeyShare: number;
-  /** Whether the simulated nodes start with an older Ayder version, so that a later restart may upgrade them. */
-  readonly isUpgraded: boolean;
+  /** The nodes start with a version that has the feature level `from`, and a restart may give them that with `to`. */
+  readonly upgrade: { readonly from: number; readonly to: number } | undefined;
+  /** Whether the nodes that still have the old version are upgraded after the faults. */
+  readonly finishesUpgrade: boolean;
+  readonly hasBucket: boolean;
+  readonly hasTransactions: boolean;
+  readonly hasCompaction: boolean;
+  /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
+  readonly changesPolicy: boolean;
+  /** Share of the simulated clients' requests that fill the key-value store. */
+  readonly hoardShare: number;
+  readonly brokerLimits: typeof BROKER_LIMITS;
+  readonly linkBytesPerSecond: number;
+  /** The transport's limit on unsent bytes, and so on the size of a control message. */
+  readonly unsentBytesMax: number;
+  readonly recovery: RecoveryPlan | undefined;
 }
 
 const TTL_MS_HUGE = 8e15;
@@ -121,7 +152,7 @@ export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
   return {
     ...plan,
     ...{ voters: 3, topics: 1, clients: 6, thinkMsMax: 5, latencyMsMax: 1, diskMsMax: 0.5 },
-    ...{ faultMs: 1000, eventsMax: 12_000, durationMs: 8000, isUpgraded: false },
+    ...{ faultMs: 1000, eventsMax: 12_000, durationMs: 8000, upgrade: undefined },
     ...{
       queueShare: 0.7,
       keyShare: 0,
@@ -225,6 +256,17 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
     memberShare: hasQueues && prng.fork("consumers").chance(0.15) ? 0.6 : 0,
     queueShare: hasQueues ? (prng.fork("queues").chance(0.35) ? 0.3 : 0.05) : 0,
     recordKeyShare: 0.2,
-    isUpgraded: upgrade.chance(0.3),
+    upgrade: upgrade.chance(0.3) ? { from: 0, to: FEATURE_LEVEL } : undefined,
+    // `circumstances.ts` draws the rest.
+    finishesUpgrade: false,
+    hasBucket: false,
+    hasTransactions: false,
+    hasCompaction: false,
+    changesPolicy: false,
+    hoardShare: 0,
+    brokerLimits: BROKER_LIMITS,
+    linkBytesPerSecond: LINK.bytesPerSecond,
+    unsentBytesMax: LINK.unsentBytesMax,
+    recovery: undefined,
   };
 }

@@ -31,6 +31,8 @@ import { ProducerTable } from "../../../src/topics/mod.ts";
 import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
+import { isStall, STALLS, type StallBug } from "./planted-stalls.ts";
+import type { ClusterWorldOptions } from "./world.ts";
 
 /** The names of all bugs that can be planted in a simulated cluster, to prove that the simulation finds them. */
 export const CLUSTER_BUGS = [
@@ -60,21 +62,24 @@ export const CLUSTER_BUGS = [
   "bucket_writer_reused",
   "bucket_deleted_by_current_state",
   "tombstones_early",
+  ...(Object.keys(STALLS) as StallBug[]),
 ] as const;
 
 export type ClusterBug = (typeof CLUSTER_BUGS)[number];
 
-/** Whether the search for a planted bug runs with a bucket. */
-export const needsBucket = (bug: ClusterBug): boolean => bug.startsWith("bucket_");
-
-/** Whether the search for a planted bug runs with a compacted topic. */
-export const needsCompaction = (bug: ClusterBug): boolean => bug === "tombstones_early";
-
-/** Whether the search for a planted bug runs with idempotent producers. */
-export const needsProducers = (bug: ClusterBug): boolean => bug.startsWith("producer_");
+/** The options with which the search for a planted bug runs. */
+export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
+  bug,
+  isPlain: !isStall(bug),
+  hasBucket: bug.startsWith("bucket_"),
+  hasCompaction: bug === "tombstones_early",
+  hasProducers: bug.startsWith("producer_"),
+});
 
 /** Whether the faults and requests chosen for a simulation can reveal a planted bug. */
-export function canShow(bug: ClusterBug, { faults, keyShare, queueShare }: ClusterPlan): boolean {
+export function canShow(bug: ClusterBug, plan: ClusterPlan): boolean {
+  if (isStall(bug)) return STALLS[bug].canShow(plan);
+  const { faults, keyShare, queueShare } = plan;
   const ends = faults.power || faults.kill || faults.primitive;
   switch (bug) {
     case "vote_not_synced":
@@ -123,9 +128,12 @@ const { check } = Sequences.prototype;
 const { deletePacks } = Sweeper.prototype;
 const { isClean } = CleanScan.prototype;
 const { offsetSince } = PackReader.prototype;
+let removals: readonly (() => void)[] = [];
 
 /** Plants a bug in code that all simulated nodes share; `undefined` removes the planted bugs. */
 export function plantEverywhere(bug: ClusterBug | undefined): void {
+  for (const remove of removals) remove();
+  removals = isStall(bug) ? STALLS[bug].plant() : [];
   Intake.prototype.isWhole = bug === "ack_with_corrupt_entry" ? () => true : isWhole;
   PeerPositions.prototype.met = bug === "old_copy_unnoticed" ? () => undefined : metPeer;
   QueueChanges.prototype.hold = bug === "lease_not_logged" ? holdNew : hold;
@@ -175,6 +183,7 @@ export function plantClusterBug(
   node: ClusterNode,
   replica: Replica,
 ): void {
+  if (isStall(bug)) return;
   const { raft, transport } = replica.consensus;
   switch (bug) {
     case undefined:

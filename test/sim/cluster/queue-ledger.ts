@@ -204,12 +204,14 @@ export class QueueLedger {
     return at < 0 ? undefined : this.#letters.splice(at, 1)[0];
   }
 
-  /** Checks a record that a redrive has appended to a topic. */
-  copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">): void {
+  /** Checks a record that a redrive has appended to a topic. @param mayReturn Whether the feature level lets it use the original. */
+  copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">, mayReturn: boolean): void {
     const job = jobOf(topic.name, copy.copiedFor ?? "", copy);
     const isGone = (letter: Letter): boolean =>
       letter.topic !== topic || letter.offset < (topic.partitions[letter.partition]?.floor ?? 0);
-    const at = this.#letters.findIndex((letter) => letter.job === job && isGone(letter));
+    const at = this.#letters.findIndex(
+      (letter) => letter.job === job && (!mayReturn || isGone(letter)),
+    );
     claim(at >= 0, `Job ${job} is appended again without a dead letter whose record is gone`);
     this.#letters.splice(at, 1);
     this.counts.copied += 1;

@@ -1,14 +1,8 @@
 // Runs one seed of the cluster simulation, or finds a seed that detects a planted bug.
 
 import { Prng } from "../../../src/lib/prng.ts";
-import { drawClusterPlan } from "./plan.ts";
-import {
-  type ClusterBug,
-  canShow,
-  needsBucket,
-  needsCompaction,
-  needsProducers,
-} from "./planted.ts";
+import { planOf } from "./circumstances.ts";
+import { type ClusterBug, canShow, optionsFor } from "./planted.ts";
 import { ClusterWorld, type ClusterWorldOptions } from "./world.ts";
 
 /** Result of the simulation of one seed. */
@@ -51,16 +45,12 @@ export function findClusterBug(
   from: number,
   worlds: number,
 ): ClusterSeedResult | undefined {
+  const options = optionsFor(bug);
   let left = worlds;
   for (let seed = from; left > 0; seed++) {
-    if (!canShow(bug, drawClusterPlan(new Prng(seed).fork("plan")))) continue;
+    if (!canShow(bug, planOf(new Prng(seed), options))) continue;
     left -= 1;
-    const result = runClusterSeed(seed, {
-      bug,
-      hasProducers: needsProducers(bug),
-      hasBucket: needsBucket(bug),
-      hasCompaction: needsCompaction(bug),
-    });
+    const result = runClusterSeed(seed, options);
     if (result.failure !== undefined) return result;
   }
   return undefined;

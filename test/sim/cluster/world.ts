@@ -15,19 +15,22 @@ import { isDamage } from "../faults.ts";
 import { claim, Violation } from "../shadow.ts";
 import { BackupJudge } from "./backup.ts";
 import { WorldBucket } from "./bucket.ts";
+import { Budgets } from "./budgets.ts";
+import { type Demands, planOf } from "./circumstances.ts";
 import { Clients } from "./clients.ts";
 import { isColdFault } from "./cold-reads.ts";
-import { CompactedCalls, withCompaction } from "./compaction.ts";
+import { CompactedCalls } from "./compaction.ts";
 import { ClusterFaults } from "./faults.ts";
+import { Hoarders } from "./hoarders.ts";
 import { Invariants } from "./invariants.ts";
 import { checkNode, judge } from "./judge.ts";
 import { Ledger, observeApplied } from "./ledger.ts";
 import { MemberClient } from "./members.ts";
 import { ClusterNode, urlOf } from "./node.ts";
-import { withHistory } from "./packs.ts";
-import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
+import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { IdempotentProducers } from "./producers.ts";
+import { Recovery } from "./recovery.ts";
 import { ClusterTrace } from "./trace.ts";
 import { Transactors } from "./transactors.ts";
 
@@ -37,6 +40,7 @@ const WRITE_MS_MAX = 30_000;
 const SETTLE_MS_MAX = 240_000;
 /** Number of simulation events after which a fault-free cluster that has not settled counts as being in an endless loop. */
 const SETTLE_EVENTS_MAX = 120_000;
+const CHECKS_DISK_FACTOR = 0.02;
 const MENDING_MS = 200;
 const COMPACTING_MS = 1000;
 /** Maximum number of attempts at the simulation's final check, which is repeated after a node has found and repaired damage. */
@@ -45,19 +49,11 @@ const LOOKS_MAX = 20;
 const DOWN_MS_MAX = 1500;
 
 /** Options of a simulation besides its seed. */
-export interface ClusterWorldOptions {
+export interface ClusterWorldOptions extends Demands {
   readonly keepTrace?: boolean;
   readonly bug?: ClusterBug | undefined;
-  /** Whether the simulated clients use work queues; true by default. */
-  readonly hasQueues?: boolean;
-  /** Whether the simulation has transactional producers; false by default. */
-  readonly hasTransactions?: boolean;
   /** Whether the simulation may have idempotent producers; true by default. */
   readonly hasProducers?: boolean;
-  /** Whether the nodes have a bucket; false by default. */
-  readonly hasBucket?: boolean;
-  /** Whether the clients use a compacted topic; false by default. */
-  readonly hasCompaction?: boolean;
 }
 
 /** A simulation of a cluster. */
@@ -82,6 +78,9 @@ export class ClusterWorld {
   readonly bucket: WorldBucket | undefined;
   readonly compaction: CompactedCalls | undefined;
   readonly backup: BackupJudge | undefined;
+  readonly hoarders: Hoarders;
+  readonly budgets = new Budgets(this);
+  readonly recovery: Recovery;
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
   readonly bug: ClusterBug | undefined;
@@ -98,14 +97,14 @@ export class ClusterWorld {
   constructor(seed: number, options: ClusterWorldOptions = {}) {
     const prng = new Prng(seed);
     this.bug = options.bug;
-    const drawn = drawClusterPlan(prng.fork("plan"), options.hasQueues);
-    const plan = options.hasCompaction ? withCompaction(drawn, prng.fork("passes")) : drawn;
-    this.plan = options.hasBucket ? withHistory(plan, prng.fork("history")) : plan;
+    this.plan = planOf(prng, options);
     this.trace = new ClusterTrace(options.keepTrace ?? false);
     this.scheduler = prng.fork("scheduler");
     const { faults, latencyMsMax, voters, spares } = this.plan;
     this.network = new SimNetwork(prng.fork("network"), {
       latencyMsMax,
+      bytesPerSecond: this.plan.linkBytesPerSecond,
+      unsentBytesMax: this.plan.unsentBytesMax,
       breaksPerMillion: faults.breaks ? 60 : 0,
       clogsPerMillion: faults.clogs ? 60 : 0,
     });
@@ -134,18 +133,22 @@ export class ClusterWorld {
     this.consumerPrng = prng.fork("consumers");
     this.clients = new Clients(this, prng.fork("workload"));
     this.members = new MemberClient(this, prng.fork("members"));
-    if (options.hasTransactions) this.transactors = new Transactors(this, prng.fork("transactors"));
+    if (this.plan.hasTransactions)
+      this.transactors = new Transactors(this, prng.fork("transactors"));
     this.faults = new ClusterFaults(this, prng.fork("faults"));
     this.producers = new IdempotentProducers(
       this,
       prng.fork("producers"),
       options.hasProducers ?? true,
     );
-    this.bucket = options.hasBucket ? new WorldBucket(this, prng.fork("bucket")) : undefined;
+    this.bucket = this.plan.hasBucket ? new WorldBucket(this, prng.fork("bucket")) : undefined;
     this.backup = this.bucket && new BackupJudge(this, this.bucket, prng.fork("backup"));
-    this.compaction = options.hasCompaction
+    this.compaction = this.plan.hasCompaction
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
+    this.hoarders = new Hoarders(this, prng.fork("hoarders"));
+    this.recovery = new Recovery(this, prng.fork("recovery"));
+    this.ledger.onEntry.push(() => this.budgets.committed());
     this.#invariants = new Invariants(this);
     this.trace.event("plan", JSON.stringify(this.plan));
   }
@@ -171,10 +174,15 @@ export class ClusterWorld {
       while (this.now < durationMs && this.trace.step < eventsMax) this.#event(true);
       this.#heal();
       this.#rest();
+      this.recovery.upgrade();
+      this.recovery.run();
+      // The remaining checks read everything, which would take most of a run's events with slow disks.
+      for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;
       this.#compactAll();
       this.#lookAtAll();
       judge(this);
-      this.backup?.finish((isDone, complaint) => this.#until(isDone, SETTLE_MS_MAX, complaint));
+      this.backup?.finish((isDone, complaint) => this.until(isDone, SETTLE_MS_MAX, complaint));
+      this.budgets.clear();
     } catch (error) {
       if (error instanceof InvariantError)
         throw new Violation(`${this.#present?.id}: ${error.message}`, { cause: error });
@@ -248,6 +256,8 @@ export class ClusterWorld {
   /** Handles a diagnostic message that a simulated node has logged. */
   said(node: ClusterNode, event: string, fields?: Readonly<Record<string, unknown>>): void {
     this.trace.about(node, event, fields === undefined ? "" : JSON.stringify(fields));
+    // A transfer that keeps the files of the one before continues that copy.
+    if (event === "receiving_files" && fields?.["kept"] === 0) node.copies += 1;
     if (event === "log_damaged") this.foundLoss(node, String(fields?.["what"]));
     // If a crash prevents the node from moving its corrupt data to quarantine, its next start detects the same data loss again.
     if (event === "data_quarantined") this.foundLoss(node, String(fields?.["message"]));
@@ -427,27 +437,34 @@ export class ClusterWorld {
     this.faults.heal(majority);
     this.clients.hurry();
     const { records } = this.ledger;
-    this.#until(() => this.ledger.records > records, WRITE_MS_MAX, "A majority takes no write");
+    this.until(() => this.ledger.records > records, WRITE_MS_MAX, "A majority takes no write");
     this.trace.event("heal", "all");
     this.faults.heal([]);
     this.network.calm();
     const { acknowledged } = this.clients;
-    this.#until(
+    this.until(
       () => this.clients.acknowledged > acknowledged,
       WRITE_MS_MAX,
       "A healed cluster takes no write",
     );
     this.clients.isClosing = true;
-    this.#until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
-    this.#until(() => this.producers.isIdle, SETTLE_MS_MAX, "A producer gets no answer");
-    this.#until(() => this.transactors?.isIdle ?? true, SETTLE_MS_MAX, "A transaction never ends");
+    this.until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
+    this.until(() => this.producers.isIdle, SETTLE_MS_MAX, "A producer gets no answer");
+    this.until(() => this.transactors?.isIdle ?? true, SETTLE_MS_MAX, "A transaction never ends");
     const isDrained = (): boolean => this.clients.queues.isDrained();
-    this.#until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
+    this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
+  }
+
+  /** Ends the clients' errand, and lets the cluster come to rest. */
+  close(): void {
+    this.clients.isClosing = true;
+    this.until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
+    this.#rest();
   }
 
   /** Runs the simulation until all cluster members have applied all log entries. */
   #rest(): void {
-    this.#until(
+    this.until(
       () => this.#invariants.isSettled(),
       SETTLE_MS_MAX,
       "A healed cluster does not come to rest",
@@ -460,7 +477,7 @@ export class ClusterWorld {
     while (this.compaction?.isDone() === false) {
       claim(this.now < endMs, `Compaction does not end: ${this.#invariants.describe()}`);
       const untilMs = this.now + COMPACTING_MS;
-      this.#until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
+      this.until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
       this.#rest();
     }
   }
@@ -476,18 +493,22 @@ export class ClusterWorld {
       if (this.ledger.lastIndex === lastIndex || this.now > endMs) round += 1;
       // Give a node that found damage the time to stop or to fetch the data from its peers.
       const untilMs = this.now + MENDING_MS;
-      this.#until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
+      this.until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
       this.#rest();
     }
     claim(false, "What was found damaged is not mended");
   }
 
-  #until(isDone: () => boolean, elapsedMs: number, complaint: string): void {
+  /** Runs the simulation without new faults until a condition holds. Fails with `complaint` if that takes too long. */
+  until(isDone: () => boolean, elapsedMs: number, complaint: string | (() => string)): void {
     const untilMs = this.now + elapsedMs;
     const untilStep = this.trace.step + SETTLE_EVENTS_MAX;
     while (!isDone()) {
       const isLate = this.now > untilMs || this.trace.step > untilStep;
-      if (isLate) throw new Violation(`${complaint}: ${this.#invariants.describe()}`);
+      if (isLate) {
+        const what = typeof complaint === "string" ? complaint : complaint();
+        throw new Violation(`${what}: ${this.#invariants.describe()}`);
+      }
       this.#event(false);
     }
   }
@@ -503,7 +524,7 @@ export class ClusterWorld {
     };
     this.later(node, answer.catch(damaged), (value) => done.push({ value }));
     this.#settle();
-    this.#until(
+    this.until(
       () => done.length > 0 || node.startNumber !== startNumber || node.generation !== generation,
       SETTLE_MS_MAX,
       "A read does not end",

@@ -1,0 +1,171 @@
+// Planted bugs that lose no data, but stop a cluster or keep a member out. Only the circumstances of a seed reveal them: limits
+// that the clients reach, or a recovery under load.
+
+import { readFileSync } from "node:fs";
+import { KeyValues } from "../../../src/broker/keys/key-values.ts";
+import { Transactions } from "../../../src/broker/transactions.ts";
+import { KvState } from "../../../src/kv/mod.ts";
+import { KV_TUNING } from "../../../src/kv/tuning.ts";
+import { assert } from "../../../src/lib/assert.ts";
+import { OrderedAddresses } from "../../../src/lib/ordered-addresses.ts";
+import type { Manifest } from "../../../src/log/format/manifest.ts";
+import { LogHolds } from "../../../src/log/holds.ts";
+import { SegmentLog } from "../../../src/log/mod.ts";
+import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
+import type { TransactionKey } from "../../../src/model/transaction.ts";
+import type { ClusterPlan } from "./plan.ts";
+
+/** Replaces properties of a prototype. Returns a function that puts the old ones back. */
+function replace<T extends object>(prototype: T, by: Partial<T> & ThisType<T>): () => void {
+  const before = Object.getOwnPropertyDescriptors(prototype);
+  Object.defineProperties(prototype, Object.getOwnPropertyDescriptors(by));
+  return () => void Object.defineProperties(prototype, before);
+}
+
+interface Stall {
+  readonly canShow: (plan: ClusterPlan) => boolean;
+  /** Plants the bug in all nodes. Returns the functions that remove it. */
+  readonly plant: () => readonly (() => void)[];
+}
+
+/** The bugs by name. */
+export const STALLS = {
+  /** A key behind any full block of a sorted list gets a block of its own. */
+  block_per_key: {
+    canShow: ({ hoardShare, tuning }) => hoardShare > 0 && !tuning.kv?.blockAddressesMax,
+    plant: plantSparseBlocks,
+  },
+  /** Compaction and reclaiming remove entries that a follower or a transfer still needs. */
+  members_hold_nothing: {
+    canShow: ({ recovery, hasCompaction }) => recovery !== undefined && hasCompaction,
+    plant: () => {
+      const { all } = LogHolds.prototype;
+      return [
+        replace(LogHolds.prototype, {
+          *all() {
+            for (const hold of all.call(this)) if (hold.nodeId === undefined) yield hold;
+          },
+        }),
+      ];
+    },
+  },
+  /** Each deletion of a key in a transaction frees the key's bytes anew. */
+  deletion_credited_again: {
+    canShow: ({ hoardShare }) => hoardShare > 0,
+    plant: plantRepeatedCredit,
+  },
+  /** Reclaiming writes the compaction point of the last durable manifest, although a newer one is on its way. */
+  stale_compaction_point: {
+    canShow: ({ recovery }) => (recovery?.repairs ?? 0) > 0,
+    plant: plantStalePoint,
+  },
+  /** A leader whose files a follower has rejected verifies only its base. */
+  rejected_file_unchecked: {
+    canShow: ({ recovery }) =>
+      recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
+    plant: () => {
+      const { scrubFiles } = SegmentLog.prototype;
+      return [
+        replace(SegmentLog.prototype, {
+          scrubFiles(names) {
+            scrubFiles.call(
+              this,
+              names.filter((name) => name.endsWith(".base")),
+            );
+          },
+        }),
+      ];
+    },
+  },
+} satisfies Record<string, Stall>;
+
+export type StallBug = keyof typeof STALLS;
+
+export const isStall = (bug: string | undefined): bug is StallBug =>
+  bug !== undefined && bug in STALLS;
+
+function plantRepeatedCredit(): (() => void)[] {
+  const { transact } = Transactions.prototype;
+  const { overBudget } = KeyValues.prototype;
+  let asked: readonly TransactionKey[] | undefined;
+  return [
+    replace(Transactions.prototype, {
+      transact(waiter, transaction, note) {
+        asked = transaction.kv;
+        const refusal = transact.call(this, waiter, transaction, note);
+        asked = undefined;
+        return refusal;
+      },
+    }),
+    replace(KeyValues.prototype, {
+      overBudget(steps) {
+        return overBudget.call(this, asked ?? steps);
+      },
+    }),
+  ];
+}
+
+function plantStalePoint(): (() => void)[] {
+  const { change, save } = ManifestOwner.prototype;
+  const durable = new WeakMap<ManifestOwner, Manifest>();
+  return [
+    replace(ManifestOwner.prototype, {
+      save(then) {
+        const { current } = this;
+        save.call(this, () => {
+          durable.set(this, current);
+          then();
+        });
+      },
+      change(edit, then) {
+        const { compacted } = durable.get(this) ?? this.current;
+        change.call(this, (newest) => edit({ ...newest, compacted }), then);
+      },
+    }),
+  ];
+}
+
+/** The rule is in private code, so every list passes its calls to a twin that is compiled from changed source. */
+function plantSparseBlocks(): (() => void)[] {
+  const path = new URL("../../../src/lib/ordered-addresses.ts", import.meta.url);
+  const source = readFileSync(path, "utf8");
+  const rule = " && this.#block === this.#blocks.length - 1;";
+  assert(source.includes(rule), "The sorted list must have the rule that this bug removes");
+  const changed = source.replace(rule, ";").replaceAll(/^import .*|^export /gm, "");
+  const code = new Bun.Transpiler({ loader: "ts" }).transformSync(changed);
+  const Sparse: typeof OrderedAddresses = new Function(
+    "assert",
+    `${code}; return OrderedAddresses;`,
+  )(assert);
+  const twins = new WeakMap<object, { list: OrderedAddresses; memory: { bytes: number } }>();
+  const twinOf = (list: object) => {
+    const memory = { bytes: 0 };
+    const twin = twins.get(list) ?? {
+      list: new Sparse(KV_TUNING.blockAddressesMax, memory),
+      memory,
+    };
+    twins.set(list, twin);
+    return twin;
+  };
+  const calls: Record<string, unknown> & ThisType<object> = {
+    get size() {
+      return twinOf(this).list.size;
+    },
+  };
+  for (const name of Object.getOwnPropertyNames(Sparse.prototype))
+    if (name !== "constructor" && name !== "size")
+      calls[name] = function (this: object, ...args: unknown[]) {
+        return Reflect.apply(Reflect.get(Sparse.prototype, name), twinOf(this).list, args);
+      };
+  const others = Object.getOwnPropertyDescriptor(KvState.prototype, "memoryBytes")?.get;
+  return [
+    replace(OrderedAddresses.prototype, calls),
+    replace(KvState.prototype, {
+      get memoryBytes() {
+        let bytes: number = others?.call(this);
+        for (const { keys } of this.namespaces()) bytes += twinOf(keys).memory.bytes;
+        return bytes;
+      },
+    }),
+  ];
+}

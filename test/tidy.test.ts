@@ -12,6 +12,9 @@ const MAY_WAIT = "log/read/";
 const IMPURE =
   /\bDate\.now\(|\bMath\.random\(|\bperformance\.|\bsetTimeout\b|\bsetInterval\b|\basync\b|\bawait\b|\bBun\.|\bprocess\.|"node:|"bun[":]/;
 
+/** The broker may wait, but only with a term: what it knew before a wait is void once the leader has changed. */
+const WITHIN_TERM = /\basync\b|\bawait term\.(?:after|settled)\(/g;
+
 /** Modules whose thresholds the simulators randomise. Each threshold must be a field of the module's `tuning.ts`. */
 const TUNED_MODULES = ["raft", "topics", "kv", "log", "replica", "broker"];
 const THRESHOLD =
@@ -118,7 +121,8 @@ describe("services", () => {
     for (const module of PURE_MODULES) {
       for (const file of await filesOf(`${module}/**/*.ts`, "src")) {
         if (file.startsWith(MAY_WAIT)) continue;
-        const found = IMPURE.exec(codeOf(await textOf(join("src", file))));
+        const code = codeOf(await textOf(join("src", file)));
+        const found = IMPURE.exec(module === "broker" ? code.replace(WITHIN_TERM, "") : code);
         if (found !== null) wrong.push(`${file}: ${found[0]}`);
       }
     }

@@ -23,7 +23,6 @@ import {
 import { Backups } from "./backups.ts";
 import { type ControlLimits, Controls } from "./controls.ts";
 import type { GroupChanges } from "./groups/group-changes.ts";
-import type { GroupCommits } from "./groups/group-commits.ts";
 import type { GroupMembers, MemberApi } from "./groups/group-members.ts";
 import type { GroupRounds } from "./groups/group-rounds.ts";
 import { groupServicesOf } from "./groups/group-services.ts";
@@ -135,11 +134,11 @@ export class Broker {
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const parts = { replica, producer: this.#producer, sequences: this.sequences };
     this.kafkaTransactions = new KafkaTransactions({ ...parts, groups: groups.kafka }, tuning);
-    replica.events = this.#eventsFor(groupCommits, members, queues);
+    replica.events = this.#eventsFor(members, queues);
   }
 
   /** Passes the events of the replica on to the services that act on them. */
-  #eventsFor(groupCommits: GroupCommits, members: GroupMembers, queues: Queues): Replica["events"] {
+  #eventsFor(members: GroupMembers, queues: Queues): Replica["events"] {
     return {
       topicChanged: (topicId) => {
         if (this.replica.state.byId(topicId) === undefined) this.rocket.forget(topicId);
@@ -149,19 +148,6 @@ export class Broker {
       keyChanged: (namespaceId, index) => this.#keyChanges.note(namespaceId, index),
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
-      lost: () => {
-        this.sequences.drop();
-        this.kafkaTransactions.drop();
-        this.#numbers.drop();
-        this.#producer.drop();
-        this.#batches.drop();
-        this.#keyValues.drop();
-        this.#transactions.drop();
-        groupCommits.drop();
-        members.drop();
-        queues.drop();
-        this.rocket.drop();
-      },
       tick: () => {
         this.#keyValues.tick();
         this.retentionPass.step();

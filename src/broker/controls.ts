@@ -10,9 +10,9 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Replica } from "../replica/mod.ts";
+import type { Replica, Term } from "../replica/mod.ts";
 import { noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
-import { settled, TOO_MANY } from "./settled.ts";
+import { TOO_MANY } from "./settled.ts";
 
 /** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
 type Evaluated<T> =
@@ -41,6 +41,15 @@ export interface PackedFloors {
 
 const noBucket = () =>
   Promise.resolve(fail(refuse("bucket_unavailable", "RF_BUCKET is not set on the leader")));
+
+/** A request to raise the start offset of a partition. */
+interface DeleteBefore {
+  readonly topic: string;
+  readonly partition: number;
+  readonly beforeOffset: number;
+}
+
+type Deleted = Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>;
 
 const NOTHING_DELETED = { deletedCount: 0, freedBytes: 0 };
 
@@ -128,65 +137,54 @@ export class Controls {
   }
 
   /** Raises the start offset of one partition, at most to its end offset. Removes nothing when the topic does not exist. */
-  deleteBefore(request: {
-    readonly topic: string;
-    readonly partition: number;
-    readonly beforeOffset: number;
-  }): Promise<Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>> {
-    return this.#deleteBefore(request, false);
+  deleteBefore(request: DeleteBefore): Promise<Deleted> {
+    const term = this.#replica.leadership.term();
+    return term.outcomeOf(this.#deleteBefore(term, request));
   }
 
-  /** @param isSettled Whether this node has applied every entry that was committed before the request arrived. */
-  #deleteBefore(
-    request: Parameters<Controls["deleteBefore"]>[0],
-    isSettled: boolean,
-  ): Promise<Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>> {
-    const { state, log } = this.#replica;
+  async #deleteBefore(term: Term, request: DeleteBefore): Promise<Deleted> {
+    const { gate, state } = this.#replica;
     const { partition, beforeOffset } = request;
-    const gate = this.#replica.gate.refusal;
-    if (gate !== undefined) return Promise.resolve(fail(gate));
+    if (gate.refusal !== undefined) return fail(gate.refusal);
+    // A follower may have shown the client a topic or an offset that this node has not applied yet.
+    if (beforeOffset > (state.byName(request.topic)?.nextOffset[partition] ?? -1))
+      await term.settled();
     const topic = state.byName(request.topic);
-    const nextOffset = topic?.nextOffset[partition];
-    if (!isSettled && (nextOffset === undefined || beforeOffset > nextOffset))
-      return settled(this.#replica, () => this.#deleteBefore(request, true));
-    if (topic === undefined) return Promise.resolve(succeed(NOTHING_DELETED));
-    if (nextOffset === undefined) return Promise.resolve(fail(noSuchPartition(topic, partition)));
-    if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0) {
-      return Promise.resolve(
-        fail(refuse("invalid_parameter", "before_offset is an integer from 0")),
-      );
-    }
+    if (topic === undefined) return succeed(NOTHING_DELETED);
+    if (partition >= topic.partitions) return fail(noSuchPartition(topic, partition));
+    if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0)
+      return fail(refuse("invalid_parameter", "before_offset is an integer from 0"));
     // Never raise the start offset past the end of the partition: that would hide records that are written later.
-    const startOffset = Math.min(beforeOffset, nextOffset);
-    const oldStart = topic.startOffset[partition] ?? 0;
+    const startOffset = Math.min(beforeOffset, topic.nextOffset[partition] ?? 0);
+    const floors = (): string => `${topic.startOffset[partition]} ${topic.packedEnd[partition]}`;
+    while (state.byId(topic.id) === topic) {
+      const before = floors();
+      const bytes = await term.after(this.#bytesBelow(topic, partition, startOffset));
+      if (bytes?.ok) return this.#raise(topic, partition, startOffset, bytes.value);
+      // The search fails if its records are deleted or packed meanwhile. Any other gap is permanent damage.
+      if (floors() !== before || state.byId(topic.id) !== topic) continue;
+      if (bytes !== undefined) return bytes;
+      const where = `${topic.name}, partition ${partition}, below offset ${startOffset}`;
+      throw new DamagedRecords(`Cannot find all records of ${where}`, false);
+    }
+    return succeed(NOTHING_DELETED);
+  }
+
+  /** The stored bytes of all records that a partition ever had below an offset; undefined if the log lacks some. */
+  #bytesBelow(
+    topic: Topic,
+    partition: number,
+    offset: number,
+  ): Promise<Result<number, Refusal> | undefined> {
+    const start = topic.startOffset[partition] ?? 0;
     const packedEnd = topic.packedEnd[partition] ?? 0;
-    // The offset means nothing in a new topic of the same name.
-    const again = () =>
-      state.byId(topic.id) === undefined
-        ? succeed(NOTHING_DELETED)
-        : this.#deleteBefore(request, isSettled);
-    const hasChanged = (): boolean =>
-      state.byId(topic.id) === undefined ||
-      topic.startOffset[partition] !== oldStart ||
-      topic.packedEnd[partition] !== packedEnd;
-    if (oldStart < startOffset && startOffset < packedEnd)
-      return this.packs.bytesBelow(topic.id, partition, startOffset).then((bytes) => {
-        if (bytes.ok) return this.#raise(topic, partition, startOffset, bytes.value);
-        const isDeleted =
-          state.byId(topic.id) === undefined || startOffset <= (topic.startOffset[partition] ?? 0);
-        return isDeleted ? again() : bytes;
-      });
-    const floor = Math.max(oldStart, packedEnd);
-    const below = (floor === oldStart ? topic.bytesBelow : topic.packedBytes)[partition] ?? 0;
-    return bytesBetween(log, topic.id, partition, floor, startOffset).then((bytes) => {
-      if (bytes !== undefined) return this.#raise(topic, partition, startOffset, below + bytes);
-      // Some records to delete were not found in the log. Retry if they were deleted or packed meanwhile. Any other gap is permanent damage.
-      if (hasChanged()) return again();
-      throw new DamagedRecords(
-        `Cannot find all records of ${topic.name}, partition ${partition}, from offset ${floor} to ${startOffset}`,
-        false,
-      );
-    });
+    if (start < offset && offset < packedEnd)
+      return this.packs.bytesBelow(topic.id, partition, offset);
+    const floor = Math.max(start, packedEnd);
+    const below = (floor === start ? topic.bytesBelow : topic.packedBytes)[partition] ?? 0;
+    return bytesBetween(this.#replica.log, topic.id, partition, floor, offset).then((bytes) =>
+      bytes === undefined ? undefined : succeed(below + bytes),
+    );
   }
 
   #raise(
@@ -194,7 +192,7 @@ export class Controls {
     partition: number,
     startOffset: number,
     bytesBelow: number,
-  ): Promise<Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>> {
+  ): Promise<Deleted> {
     return this.submit(() => {
       if (this.#replica.state.byId(topic.id) === undefined)
         return { answer: succeed(NOTHING_DELETED) };

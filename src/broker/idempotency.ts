@@ -61,6 +61,8 @@ export class Idempotency {
   constructor(replica: Replica) {
     this.#replica = replica;
     this.#underWay = new KeyWindow(replica.state.tuning);
+    const all = Number.MAX_SAFE_INTEGER;
+    replica.leadership.onEnd(() => this.#underWay.trim(all, all));
   }
 
   /**
@@ -142,11 +144,6 @@ export class Idempotency {
     batcher.addCommand((writer) => putRemembered(writer, outcome, key));
     outcome.timestampMs = openIndex;
     this.#underWay.add(key, outcome);
-  }
-
-  /** This node is no longer the leader: drops the idempotency keys of writes in flight. */
-  drop(): void {
-    this.#underWay.trim(Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
   }
 
   /** Sends a refusal that depends on the current state only once that state is committed and a quorum has confirmed this leader. */

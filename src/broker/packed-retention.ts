@@ -4,7 +4,7 @@
 import { type Result, succeed } from "../lib/result.ts";
 import { type FloorSearch, partitionKey } from "../log/mod.ts";
 import type { Refusal } from "../model/errors.ts";
-import type { Replica } from "../replica/mod.ts";
+import type { Replica, Term } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
 import type { BrokerTuning } from "./tuning.ts";
@@ -74,28 +74,25 @@ export class PackedRetention {
     this.#waiting.delete(key);
     this.#searchedMs.set(key, nowMs);
     this.#isBusy = true;
-    void this.#run(job).then(() => {
+    const term = this.#replica.leadership.term();
+    void term.outcomeOf(this.run(term, [job])).then(() => {
       this.#isBusy = false;
       this.#nextMs = this.#replica.clock.monotonicMs() + this.#tuning.packedSearchPauseMs;
     });
   }
 
-  /** Runs jobs now, one after the other. Ends at the first failure of the bucket, or when this node stops leading. */
-  runAll(jobs: readonly PackedJob[]): Outcome {
-    return jobs.reduce(
-      (earlier: Outcome, job) => earlier.then((outcome) => (outcome.ok ? this.#run(job) : outcome)),
-      Promise.resolve(DONE),
-    );
-  }
-
-  #run(job: PackedJob): Outcome {
-    const { topic, partition } = job;
-    const search = job.searchOf();
-    const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
-    if (!isPacked || this.#replica.state.byId(topic.id) !== topic) return Promise.resolve(DONE);
-    return this.#controls.packs
-      .advance(search)
-      .then((advanced) => (advanced.ok ? this.#raise(job, search) : advanced));
+  /** Runs jobs now, one after the other. Ends at the first failure of the bucket. Rejects with `Deposed`. */
+  async run(term: Term, jobs: readonly PackedJob[]): Outcome {
+    for (const job of jobs) {
+      const { topic, partition } = job;
+      const search = job.searchOf();
+      const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
+      if (!isPacked || this.#replica.state.byId(topic.id) !== topic) continue;
+      const advanced = await term.after(this.#controls.packs.advance(search));
+      const raised = advanced.ok ? await term.after(this.#raise(job, search)) : advanced;
+      if (!raised.ok) return raised;
+    }
+    return DONE;
   }
 
   #raise({ topic, partition, searchOf, found }: PackedJob, search: FloorSearch): Outcome {

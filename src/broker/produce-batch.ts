@@ -154,11 +154,6 @@ export class BatchProducer {
     note(results);
     sink.produced(waiter, 0, count, 0, 0, -1, -1);
   }
-
-  /** This node is no longer the leader: drops the idempotency keys of batches in flight. */
-  drop(): void {
-    this.#keys.drop();
-  }
 }
 
 const hasTraits = (

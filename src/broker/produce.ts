@@ -136,12 +136,6 @@ export class Producer {
       for (let i = 0; i < request.count; i++)
         print.bytes(body.subarray(ranges[2 * i], ranges[2 * i + 1]));
   }
-
-  /** This node is no longer the leader: drops the idempotency keys of writes in flight. */
-  drop(): void {
-    this.#keys.drop();
-    this.leads.drop();
-  }
 }
 
 /** What of a topic decides the partition of its next record. */

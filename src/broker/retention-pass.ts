@@ -2,7 +2,7 @@
 // their limits, and proposes higher start offsets. A pass runs in short steps, so that it never blocks the thread, however
 // many partitions there are. Applying a log entry never compares record times with a clock.
 
-import { fail, type Result } from "../lib/result.ts";
+import type { Result } from "../lib/result.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { ControlCommand } from "../model/command-codec.ts";
 import type { Refusal } from "../model/errors.ts";
@@ -114,17 +114,13 @@ export class RetentionPass {
   /** Queues one retention pass over all partitions, with the limits that `limitsOf` returns. Fails if it needs the bucket in vain, or the lead is lost. */
   run(limitsOf: LimitsOf): Promise<Result<undefined, Refusal>> {
     const jobs: PackedJob[] = [];
-    const { gate, raft } = this.#replica;
-    const { term } = raft;
-    return new Promise((resolve) => {
-      const end = (): void => {
-        const hasLed = this.#replica.isLeading && raft.term === term;
-        resolve(hasLed ? this.#packed.runAll(jobs) : fail(gate.refusalOfOthers));
-      };
+    const term = this.#replica.leadership.term();
+    const passed = new Promise<void>((end) => {
       const begin = (): void => this.#begin(limitsOf, (job) => jobs.push(job), end);
       if (this.#pass === undefined) begin();
       else this.#asked.push(begin);
     });
+    return term.outcomeOf(term.after(passed).then(() => this.#packed.run(term, jobs)));
   }
 
   /** @param end Called when the retention pass is over. */

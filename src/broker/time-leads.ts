@@ -12,8 +12,7 @@ import {
   LEAD_MS_MIN,
   NO_KEY,
 } from "../model/keyed-commands.ts";
-import type { Replica } from "../replica/mod.ts";
-import { Pending } from "./pending.ts";
+import type { Pending, Replica } from "../replica/mod.ts";
 
 const LEAD_RESERVED_BYTES = COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + 4;
 
@@ -27,10 +26,11 @@ const placeOf = (topicId: number, partition: number) => ({
 /** Reads the time leads of partitions, and raises them on the leader. */
 export class TimeLeads {
   readonly #replica: Replica;
-  readonly #pending = new Pending<number>();
+  readonly #pending: Pending<number>;
 
   constructor(replica: Replica) {
     this.#replica = replica;
+    this.#pending = replica.leadership.pending();
   }
 
   /** The lead of a partition in milliseconds. It holds for all applied records. */
@@ -54,11 +54,10 @@ export class TimeLeads {
    * time. May close the entry being built, so call it before `Batcher.open` reserves the space for the records.
    */
   raise(topicId: number, partition: number, eventMs: number): void {
-    const { appliedIndex, batcher, writes } = this.#replica;
+    const { batcher, writes } = this.#replica;
     const aheadMs = eventMs < 0 ? 0 : eventMs - writes.entryMs;
     if (aheadMs <= LEAD_MS_MIN) return;
     const key = `${topicId} ${partition}`;
-    this.#pending.trim(appliedIndex);
     if (aheadMs <= (this.#pending.get(key) ?? this.of(topicId, partition))) return;
     // With powers of two, the lead of a partition is written at most 13 times.
     const leadMs = 2 ** Math.ceil(Math.log2(aheadMs));
@@ -68,10 +67,5 @@ export class TimeLeads {
       putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),
     );
     this.#pending.set(key, leadMs, writes.openIndex);
-  }
-
-  /** This node is no longer the leader: drops the leads that are not applied. */
-  drop(): void {
-    this.#pending.clear();
   }
 }

@@ -88,7 +88,6 @@ export class Transactions {
       if (this.#keys.isKnown(waiter, TRANSACTION_SCOPE, idempotencyKey, onDuplicate))
         return undefined;
     }
-    keyValues.trim();
     const isGrowing = produce.length > 0 || kv.some(({ value }) => value !== undefined);
     const full = isGrowing ? replica.gate.diskRefusal : undefined;
     if (full !== undefined) return full;
@@ -345,11 +344,6 @@ export class Transactions {
       if (by !== undefined) text(`add ${by}`);
       print.bytes(key).bytes(value);
     }
-  }
-
-  /** This node is no longer the leader: drops the idempotency keys of transactions in flight. */
-  drop(): void {
-    this.#keys.drop();
   }
 }
 

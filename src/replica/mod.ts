@@ -4,9 +4,11 @@
 
 export { Batcher } from "./batcher.ts";
 export { Forming, type ListedNode } from "./forming.ts";
+export { Deposed, type Term } from "./leadership.ts";
 export type { Members } from "./members.ts";
 export { ALONE, noPeers } from "./no-peers.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
+export type { Pending } from "./pending.ts";
 export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
 export { Replica } from "./replica.ts";
 export type { Tuning } from "./tuning.ts";

@@ -31,6 +31,7 @@ import { Healing } from "./healing/healing.ts";
 import { Inbox } from "./inbox.ts";
 import { Incarnations } from "./incarnations.ts";
 import { Intake } from "./intake.ts";
+import { Leadership } from "./leadership.ts";
 import { LogClock } from "./log-clock.ts";
 import { MemberHolds } from "./member-holds.ts";
 import { Members } from "./members.ts";
@@ -59,8 +60,6 @@ const ignore = (): void => undefined;
 
 /** Callbacks by which the replica notifies the broker. */
 export interface ReplicaEvents {
-  /** Called when this node is no longer the leader, and has dropped its pending writes. */
-  readonly lost: () => void;
   /** Called periodically, so that the broker can do its background work. */
   readonly tick: () => void;
   /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */
@@ -96,6 +95,7 @@ export class Replica {
   readonly settings: ClusterSettings;
   readonly time: LogClock;
   readonly turns: TurnWatch;
+  readonly leadership = new Leadership(this);
   readonly callbacks = new EntryCallbacks();
   readonly readers = new WaitingReaders();
   /** The latest report of each peer, until the monitor takes it. */
@@ -106,7 +106,6 @@ export class Replica {
   elections = 0;
   /** Callbacks to the broker, which installs them. */
   events: ReplicaEvents = {
-    lost: ignore,
     tick: ignore,
     topicChanged: ignore,
     keyChanged: ignore,
@@ -277,11 +276,10 @@ export class Replica {
    */
   confirm(run: () => void, lost: (refusal: Refusal) => void): void {
     const refuseIt = (): void => lost(this.gate.refusalOfOthers);
-    // A deposed leader that is elected again gets the confirmation too, but its caller has decided on an old state.
-    const { term } = this.raft;
+    const term = this.leadership.term();
     const confirm = (): void => {
       this.reads.barrier(this.consensus.tuning.confirmTimeoutMs, (answer) => {
-        if (answer.ok && this.gate.isEstablished && this.raft.term === term) run();
+        if (answer.ok && !term.isOver) run();
         else refuseIt();
       });
     };
@@ -341,6 +339,7 @@ export class Replica {
     this.#complete();
     if (!this.log.isQuiet) return false;
     this.log.jobs.isEnding = true;
+    this.leadership.close();
     this.#isDetached = true;
     // Wake the waiting readers, so that they retry on the replica that replaces this one.
     this.readers.wakeAll();
@@ -532,6 +531,7 @@ export class Replica {
   #establish(): void {
     this.state.dropPending();
     this.gate.isEstablished = true;
+    if (this.gate.isLeading) this.leadership.begin();
     this.#becomeReady();
     this.members.tick();
   }
@@ -547,7 +547,7 @@ export class Replica {
     // may be stored already, and must not be repeated.
     const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
     this.state.dropPending();
-    this.events.lost();
+    this.leadership.end();
     this.concerns.lost(refusalOf, this.sink);
     this.callbacks.refuse(refusalOf);
   }
@@ -556,6 +556,7 @@ export class Replica {
   stop(): void {
     this.#incarnations.noteAcknowledged();
     this.gate.isStopping = true;
+    this.leadership.close();
     this.gate.isReady = false;
     this.reads.close(STOPPING);
   }
@@ -572,6 +573,7 @@ export class Replica {
   detach(): void {
     this.consensus.savePosition();
     this.log.jobs.isEnding = true;
+    this.leadership.close();
     this.#isDetached = true;
   }
 }

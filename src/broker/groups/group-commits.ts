@@ -14,9 +14,8 @@ import {
   putGroupPositioned,
   putGroupReset,
 } from "../../model/group-commands.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import { noteBytesOf, type TopicsState } from "../../topics/mod.ts";
-import { Pending } from "../pending.ts";
 
 /** Sentinel offsets. `NONE`: the consumer group has committed no offset. `ABSENT`: the group does not exist in the partition. */
 const NONE = -1;
@@ -27,13 +26,15 @@ export class GroupCommits {
   readonly #replica: Replica;
   readonly #groupsMax: number;
   /** Offset commits in unapplied log entries, by topic, partition and consumer group. `weight` counts the groups that they create. */
-  readonly #pending = new Pending<number>();
+  readonly #pending: Pending<number>;
   /** The memory of the notes in unapplied log entries. `weight` counts by how much they grow the table of notes. */
-  readonly #pendingNotes = new Pending<number>();
+  readonly #pendingNotes: Pending<number>;
 
   /** @param groupsMax Maximum number of consumer groups in all topics together. A group counts once per partition. */
   constructor(replica: Replica, groupsMax: number) {
     this.#replica = replica;
+    this.#pending = replica.leadership.pending();
+    this.#pendingNotes = replica.leadership.pending();
     this.#groupsMax = groupsMax;
   }
 
@@ -75,8 +76,6 @@ export class GroupCommits {
     notesBytesMax: number,
   ): (topicId: number, partition: number, note: GroupNote) => "groups" | "notes" | undefined {
     const { groups } = this.#state;
-    this.#pendingNotes.trim(this.#replica.appliedIndex);
-    this.#pending.trim(this.#replica.appliedIndex);
     let groupsLeft = this.#groupsMax - groups.size - this.#pending.weight;
     let bytesLeft = notesBytesMax - groups.notes.bytes - this.#pendingNotes.weight;
     return (topicId, partition, note) => {
@@ -123,7 +122,6 @@ export class GroupCommits {
   }
 
   #stored(topicId: number, partition: number, group: Uint8Array): number {
-    this.#pending.trim(this.#replica.appliedIndex);
     return Math.max(
       this.#present(nameOf(topicId, partition, group), topicId, partition, group),
       NONE,
@@ -132,7 +130,6 @@ export class GroupCommits {
 
   /** Whether a consumer group exists in a partition, counting unapplied log entries too. The group may have committed no offset. */
   has(topicId: number, partition: number, group: Uint8Array): boolean {
-    this.#pending.trim(this.#replica.appliedIndex);
     return this.#present(nameOf(topicId, partition, group), topicId, partition, group) > ABSENT;
   }
 
@@ -146,7 +143,6 @@ export class GroupCommits {
 
   /** Whether an unapplied log entry changes the committed offset of a consumer group. */
   isUnderWay(topicId: number, partition: number, group: Uint8Array): boolean {
-    this.#pending.trim(this.#replica.appliedIndex);
     return this.#pending.get(nameOf(topicId, partition, group)) !== undefined;
   }
 
@@ -167,8 +163,7 @@ export class GroupCommits {
     note: GroupNote,
   ): void {
     assert(this.#mayPosition, "A group must be positioned only at the feature level of Kafka");
-    const { appliedIndex, writes } = this.#replica;
-    this.#pendingNotes.trim(appliedIndex);
+    const { writes } = this.#replica;
     const growth = this.#growthOf(topicId, partition, group, note);
     this.#pendingNotes.set(
       nameOf(topicId, partition, group),
@@ -234,12 +229,6 @@ export class GroupCommits {
     if (isPlain) this.add(topicId, partition, group, offset);
     else this.position(topicId, partition, group, offset, note);
     replica.writes.wantSubmit();
-  }
-
-  /** This node is no longer the leader: drops its unapplied offset commits. */
-  drop(): void {
-    this.#pending.clear();
-    this.#pendingNotes.clear();
   }
 }
 

@@ -78,6 +78,7 @@ export class GroupMembers {
     this.#rounds = rounds;
     this.#classic = classic;
     this.#tuning = tuning;
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Number of members of all groups, of both kinds. */
@@ -251,7 +252,7 @@ export class GroupMembers {
   }
 
   /** This node is no longer the leader: forgets all members. */
-  drop(): void {
+  #drop(): void {
     this.#coordinator.end();
     this.#classic.end();
     this.#hasBegun = false;

@@ -47,6 +47,7 @@ export class BrokerNumbers {
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#tuning = tuning;
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Sets the address at which Kafka clients reach this node. */
@@ -92,7 +93,7 @@ export class BrokerNumbers {
   }
 
   /** This node is no longer the leader. */
-  drop(): void {
+  #drop(): void {
     this.#asked.clear();
     this.#proposedIndex = 0;
   }

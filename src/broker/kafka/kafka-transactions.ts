@@ -86,6 +86,7 @@ export class KafkaTransactions {
     this.#parts = parts;
     this.#tuning = tuning;
     this.#ids = new TransactionalIds(parts.replica, tuning);
+    parts.replica.leadership.onEnd(() => this.#drop());
   }
 
   /** The known ids, the open transactions with their memory, and how those that this node held have ended. */
@@ -298,9 +299,8 @@ export class KafkaTransactions {
   }
 
   /** This node is no longer the leader: all open transactions are lost. */
-  drop(): void {
+  #drop(): void {
     for (const id of this.#open.keys()) this.#release(id, "leader_changed");
-    this.#ids.drop();
   }
 
   #release(id: string, ending: Ending): void {
@@ -337,11 +337,9 @@ export class KafkaTransactions {
     if (replica.gate.refusal !== undefined || replica.state.featureLevel < FEATURE.kafka)
       return Promise.resolve(fail(replica.isLeading ? "coordinatorLoading" : "notCoordinator"));
     const decision = decide();
-    const { term } = replica.raft;
-    // A deposed leader that is elected again gets the confirmation too, but has decided on an old state.
     return new Promise((resolve) =>
       replica.confirm(
-        () => resolve(replica.raft.term === term ? decision : fail("notCoordinator")),
+        () => resolve(decision),
         () => resolve(fail("notCoordinator")),
       ),
     );

@@ -13,9 +13,8 @@ import {
   putProducer,
   SEQUENCE_MAX,
 } from "../../model/producer-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import { ProducerTable } from "../../topics/mod.ts";
-import { Pending } from "../pending.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
 const COMMAND_RESERVED_BYTES = COMMAND_HEADER_BYTES + PRODUCER_BODY_BYTES_MAX;
@@ -40,7 +39,7 @@ export class Sequences {
   /** States in entries that are not applied yet. Their `timeMs` holds the index of the entry. */
   readonly #underWay = new ProducerTable();
   /** Its weight is the number by which those entries change the number of states. */
-  readonly #growth = new Pending<undefined>();
+  readonly #growth: Pending<undefined>;
   readonly #oldest = newProducerState();
   #written = this.known;
   /** The log's time at two earlier moments, and when the later one was by the monotonic clock. */
@@ -51,13 +50,15 @@ export class Sequences {
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
+    this.#growth = replica.leadership.pending();
     this.#tuning = tuning;
+    replica.leadership.onEnd(() => this.#underWay.trim(Number.MAX_SAFE_INTEGER));
   }
 
   /** Compares a batch with the earlier batches of its producer. An unknown producer may begin at any sequence number. */
   check(batch: EncodedBatch): Verdict {
     const { known } = this;
-    this.#trim();
+    this.#underWay.trim(this.#replica.appliedIndex);
     const isUnderWay = this.#underWay.find(batch, known);
     this.pendingIndex = isUnderWay ? known.timeMs : 0;
     if (!isUnderWay && !this.#replica.state.producers.find(batch, known)) known.batches = 0;
@@ -101,7 +102,7 @@ export class Sequences {
   tick(): void {
     const { batcher, gate, state, writes } = this.#replica;
     if (state.producers.size === 0 || gate.refusal !== undefined) return;
-    this.#trim();
+    this.#underWay.trim(this.#replica.appliedIndex);
     const idleMs = this.#settledMs() - this.#tuning.producerIdleMsMax;
     for (let left = this.#tuning.forgottenPerTickMax; left > 0 && this.#findOldest(); left--) {
       const isIdle = this.#oldest.timeMs <= idleMs;
@@ -111,12 +112,6 @@ export class Sequences {
       this.#forgetOldest();
       writes.wantSubmit();
     }
-  }
-
-  /** This node is no longer the leader: drops the states that are not applied. */
-  drop(): void {
-    this.#underWay.trim(Number.MAX_SAFE_INTEGER);
-    this.#growth.clear();
   }
 
   get memoryBytes(): number {
@@ -134,12 +129,6 @@ export class Sequences {
 
   get #isCrowded(): boolean {
     return this.#replica.state.producers.size + this.#growth.weight > this.#tuning.producersMax;
-  }
-
-  #trim(): void {
-    const { appliedIndex } = this.#replica;
-    this.#underWay.trim(appliedIndex);
-    if (this.#growth.size > 0) this.#growth.trim(appliedIndex);
   }
 
   /** Loads the oldest state into `#oldest`. Skips producers with a change under way, which a removal would undo. */

@@ -11,8 +11,7 @@ import {
   idTimeOf,
   placeOfId,
 } from "../../model/transactional-id.ts";
-import type { Replica } from "../../replica/mod.ts";
-import { Pending } from "../pending.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
 /** Reads and writes the states of transactional ids. */
@@ -20,7 +19,7 @@ export class TransactionalIds {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   /** Its weight is the number by which the unapplied entries change the number of ids. */
-  readonly #pending = new Pending<{ readonly state: IdState | undefined }>();
+  readonly #pending: Pending<{ readonly state: IdState | undefined }>;
   /** When the last search for idle ids began, by the log's clock and by the monotonic one. */
   #searched: { readonly logMs: number; readonly atMs: number } | undefined;
   /** The ids that this search has found, and the time since which they were idle. */
@@ -29,7 +28,11 @@ export class TransactionalIds {
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
+    this.#pending = replica.leadership.pending();
     this.#tuning = tuning;
+    replica.leadership.onEnd(() => {
+      this.#idle = [];
+    });
   }
 
   /** The space that `set` needs in an entry. */
@@ -44,12 +47,10 @@ export class TransactionalIds {
 
   /** Whether no further id may be added. */
   get isFull(): boolean {
-    this.#pending.trim(this.#replica.appliedIndex);
     return this.size + this.#pending.weight >= this.#tuning.transactionalIdsMax;
   }
 
   get(id: string): IdState | undefined {
-    this.#pending.trim(this.#replica.appliedIndex);
     const pending = this.#pending.get(id);
     if (pending !== undefined) return pending.state;
     const value = this.#replica.state.keyed.get(placeOfId(id));
@@ -102,12 +103,6 @@ export class TransactionalIds {
 
   #applied() {
     return this.#replica.state.keyed.all(KEYED_TABLE.transactionState, KEYED_NO_TOPIC);
-  }
-
-  /** This node is no longer the leader: drops the states that are not applied. */
-  drop(): void {
-    this.#pending.clear();
-    this.#idle = [];
   }
 }
 

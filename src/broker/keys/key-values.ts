@@ -14,7 +14,7 @@ import {
   putKvDeleted,
   putKvPut,
 } from "../../model/kv-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import {
   Idempotency,
   namedKey,
@@ -22,7 +22,6 @@ import {
   rememberedBytes,
   type ScopedKey,
 } from "../idempotency.ts";
-import { Pending } from "../pending.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { counterIn, sumOf } from "./counters.ts";
 import {
@@ -69,14 +68,16 @@ export class KeyValues {
   readonly #tuning: BrokerTuning;
   readonly #keys: Idempotency;
   /** Unapplied key-value changes, by namespace and key. `weight` counts the keys that they create. */
-  readonly #pending = new Pending<PendingKey>();
+  readonly #pending: Pending<PendingKey>;
   readonly #namespaces: Namespaces;
   /** Sums the bytes that unapplied puts will add to the key-value store. */
-  readonly #bytes = new Pending<undefined>();
+  readonly #bytes: Pending<undefined>;
   #lastLookMs = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, limits: KvLimits, tuning: BrokerTuning) {
     this.#replica = replica;
+    this.#pending = replica.leadership.pending();
+    this.#bytes = replica.leadership.pending();
     this.#tuning = tuning;
     this.#namespaces = new Namespaces(replica);
     this.budget = new KeyBudget(replica, limits, tuning, this.#namespaces);
@@ -88,7 +89,6 @@ export class KeyValues {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
     if (gate !== undefined) return gate;
-    this.trim();
     if (request.isRenewal === true) return this.#renew(waiter, request);
     const { idempotencyKey, key, value, expectedCas, addition } = request;
     if (idempotencyKey !== undefined && this.#isRepeat(waiter, request, idempotencyKey))
@@ -268,8 +268,7 @@ export class KeyValues {
   }
 
   /**
-   * Returns a key's version (`cas`) as clients see it: 0 if the key has no value or has expired. Call `trim` first to drop
-   * pending changes now applied.
+   * Returns a key's version (`cas`) as clients see it: 0 if the key has no value or has expired.
    * @param nowMs The log time at which expiry is judged. All looks of one request must share it.
    */
   look(namespace: string, key: Uint8Array, nowMs?: number): Looked {
@@ -403,7 +402,6 @@ export class KeyValues {
    */
   endExpired(namespace: Namespace, key: Uint8Array): void {
     if (this.#replica.gate.refusal !== undefined) return;
-    this.trim();
     if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
   }
 
@@ -433,7 +431,6 @@ export class KeyValues {
     if (!replica.isLeading || nowMs - this.#lastLookMs < expiryIntervalMs) return;
     if (replica.gate.refusal !== undefined) return;
     this.#lastLookMs = nowMs;
-    this.trim();
     replica.kv.forExpired(replica.time.now(), expiredPerLookMax, (namespace, key) => {
       if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
     });
@@ -448,19 +445,6 @@ export class KeyValues {
     const print = this.#keys.fingerprint.reset().number(value === undefined ? 0 : 1);
     print.bytes(key).bytes(value).number(expectedCas).number(ttlMs);
     if (addition !== undefined) print.bytes(encodeText(`${addition.by}`));
-  }
-
-  /** Forgets the pending key-value changes whose log entries are applied by now. */
-  trim(): void {
-    const { appliedIndex } = this.#replica;
-    for (const pending of [this.#pending, this.#namespaces, this.#bytes])
-      pending.trim(appliedIndex);
-  }
-
-  /** This node is no longer the leader: drops its unapplied key-value writes. */
-  drop(): void {
-    this.#keys.drop();
-    for (const pending of [this.#pending, this.#namespaces, this.#bytes]) pending.clear();
   }
 }
 

@@ -12,8 +12,7 @@ import {
   type RemovedNamespaces,
   removedNamespacesIn,
 } from "../../model/removed-namespaces.ts";
-import type { Replica } from "../../replica/mod.ts";
-import { Pending } from "../pending.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 
 /** The id of a namespace is a u32. */
 const ID_MAX = 0xff_ff_ff_ff;
@@ -29,17 +28,21 @@ const namedBytes = (name: string): number => COMMAND_HEADER_BYTES + 4 + Buffer.b
 export class Namespaces {
   readonly #replica: Replica;
   /** By name: the ids of unapplied creations, and of unapplied removals. */
-  readonly #created = new Pending<number>();
-  readonly #removed = new Pending<number>();
+  readonly #created: Pending<number>;
+  readonly #removed: Pending<number>;
   /** By name: unapplied raises of the floor. */
-  readonly #floors = new Pending<number>();
+  readonly #floors: Pending<number>;
   /** The newest unapplied sum of removals, and the newest unapplied id, each under the empty key. */
-  readonly #sum = new Pending<RemovedNamespaces>();
-  readonly #lastId = new Pending<number>();
-  readonly #all = [this.#created, this.#removed, this.#floors, this.#sum, this.#lastId];
+  readonly #sum: Pending<RemovedNamespaces>;
+  readonly #lastId: Pending<number>;
 
   constructor(replica: Replica) {
     this.#replica = replica;
+    this.#created = replica.leadership.pending();
+    this.#removed = replica.leadership.pending();
+    this.#floors = replica.leadership.pending();
+    this.#sum = replica.leadership.pending();
+    this.#lastId = replica.leadership.pending();
   }
 
   /** Number of namespaces whose creation is not applied yet. */
@@ -129,15 +132,5 @@ export class Namespaces {
 
   #add(command: ControlCommand): void {
     this.#replica.batcher.addCommand((writer) => putCommand(writer, command));
-  }
-
-  /** Forgets the pending changes whose log entries are applied. */
-  trim(appliedIndex: number): void {
-    for (const pending of this.#all) pending.trim(appliedIndex);
-  }
-
-  /** This node has stopped leading: drops its unapplied changes. */
-  clear(): void {
-    for (const pending of this.#all) pending.clear();
   }
 }

@@ -113,7 +113,6 @@ export class DeadLetters {
     reason: string,
   ): GivenUp {
     const replica = this.#replica;
-    this.#changes.trim();
     const { partition, offset, tag, attempts } = message;
     const present = queue.messages.find(partition, offset);
     const { settings } = queue;

@@ -82,7 +82,6 @@ export class Gathering {
     const topic = state.byId(queue.topicId);
     if (gate.refusal !== undefined || topic === undefined || state.queues.byId(queue.id) !== queue)
       return Promise.resolve();
-    this.#changes.trim();
     const gatherer = this.#changes.gathererOf(queue, partition, keyHash);
     if (gatherer?.offset !== offset) return this.#applied();
     search.offset = Math.max(search.offset, topic.startOffset[partition] ?? 0);

@@ -110,7 +110,6 @@ export class HandOut {
     readonly isChanged: boolean;
     readonly reading: Promise<void> | undefined;
   } {
-    this.#changes.trim();
     const plan: Plan = {
       decided: [],
       lost: [],
@@ -137,7 +136,6 @@ export class HandOut {
    * promise if that takes a disk read.
    */
   readAhead(queue: Queue, topic: Topic, limit: number): Promise<void> | undefined {
-    this.#changes.trim();
     let count = 0;
     for (const partition of this.#inTurn(queue, topic)) {
       const offset = this.#unseenOffset(queue, topic, partition);

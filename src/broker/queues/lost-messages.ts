@@ -28,6 +28,7 @@ export class LostMessages {
     this.#changes = changes;
     this.#gathering = gathering;
     this.#tuning = tuning;
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Notes that records of a topic may have been deleted, or that a redrive has passed letters in it. */
@@ -47,7 +48,6 @@ export class LostMessages {
       for (const { id } of state.topics()) this.suspect(id);
     }
     if (this.#suspects.size === 0) return;
-    this.#changes.trim();
     const looks = { left: this.#tuning.queueCountedPerStep };
     for (const queue of [...this.#suspects]) {
       if (looks.left <= 0) break;
@@ -90,7 +90,7 @@ export class LostMessages {
   }
 
   /** This node is no longer the leader. */
-  drop(): void {
+  #drop(): void {
     this.#suspects.clear();
     this.#isUpToDate = false;
   }

@@ -5,34 +5,29 @@ import { putCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
 import { GATHERS, type HeldMessage, type QueuePosition } from "../../model/queue.ts";
 import { HELD, putMessageHeld, putMessageSettled, SETTLED } from "../../model/queue-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
-import { Pending } from "../pending.ts";
 
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
   readonly #replica: Replica;
   /** Work queue messages with an unapplied change. New messages are not listed: no request can change them before they are applied. */
-  readonly #messages = new Pending<true>();
+  readonly #messages: Pending<true>;
   /** Counts the messages that unapplied log entries add to work queues. */
-  readonly #added = new Pending<true>();
+  readonly #added: Pending<true>;
   /** Record keys of the messages that unapplied log entries add to work queues that are ordered by key. */
-  readonly #keys = new Pending<true>();
-  readonly #positions = new Pending<QueuePosition>();
+  readonly #keys: Pending<true>;
+  readonly #positions: Pending<QueuePosition>;
   /** The gatherers of keys, as unapplied log entries leave them; `none` if a key no longer has one. */
-  readonly #gatherers = new Pending<HeldMessage | "none">();
+  readonly #gatherers: Pending<HeldMessage | "none">;
 
   constructor(replica: Replica) {
     this.#replica = replica;
-  }
-
-  /** Forgets the work queue changes that are applied by now. Call it once per event-loop pass, before the other methods. */
-  trim(): void {
-    this.#messages.trim(this.#replica.appliedIndex);
-    this.#added.trim(this.#replica.appliedIndex);
-    this.#keys.trim(this.#replica.appliedIndex);
-    this.#positions.trim(this.#replica.appliedIndex);
-    this.#gatherers.trim(this.#replica.appliedIndex);
+    this.#messages = replica.leadership.pending();
+    this.#added = replica.leadership.pending();
+    this.#keys = replica.leadership.pending();
+    this.#positions = replica.leadership.pending();
+    this.#gatherers = replica.leadership.pending();
   }
 
   /** Whether every node understands messages that come back, gatherers, and the counts of lost and redriven messages. */
@@ -136,15 +131,6 @@ export class QueueChanges {
     const command = { ...position, kind: "queueAdvanced", queueId: queue.id, partition } as const;
     batcher.addCommand((writer) => putCommand(writer, command));
     this.#positions.set(`${queue.id} ${partition}`, position, openIndex);
-  }
-
-  /** This node is no longer the leader: drops its unapplied changes to work queues. */
-  drop(): void {
-    this.#messages.clear();
-    this.#added.clear();
-    this.#keys.clear();
-    this.#positions.clear();
-    this.#gatherers.clear();
   }
 }
 

@@ -48,6 +48,7 @@ export class QueueCounts {
     this.#read = read;
     this.#tuning = tuning;
     this.#table = new MessageTable(replica.state.tuning);
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Bytes of memory that the foreseen records take. */
@@ -207,7 +208,7 @@ export class QueueCounts {
   }
 
   /** This node is no longer the leader. */
-  drop(): void {
+  #drop(): void {
     for (const foreseen of this.#foreseen.values()) foreseen.drain();
     this.#foreseen.clear();
     this.#forgotten = [];

@@ -151,6 +151,7 @@ export class Queues {
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
     this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Creates a work queue, or changes its settings. The result says whether the queue is new. */
@@ -331,7 +332,6 @@ export class Queues {
     if (!found.ok) return found;
     const id = parseLease(ack.lease);
     if (id === undefined) return fail(notALease(ack.lease));
-    this.#changes.trim();
     const { queue } = found.value;
     const message = this.#settling.held(queue, id);
     return message === undefined
@@ -477,11 +477,8 @@ export class Queues {
   }
 
   /** This node is no longer the leader: the workers that wait for messages must ask the new leader. */
-  drop(): void {
-    this.#changes.drop();
+  #drop(): void {
     this.#unseen.clear();
-    this.#counts.drop();
-    this.#lost.drop();
     this.#lines.serveAll();
   }
 }

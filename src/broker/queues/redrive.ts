@@ -9,7 +9,7 @@ import { type Refusal, refuse } from "../../model/errors.ts";
 import type { CopiedRecord } from "../../model/header-list.ts";
 import { type QueueSettings, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../model/queue.ts";
 import { HELD, MESSAGE_HELD_BYTES } from "../../model/queue-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Replica, Term } from "../../replica/mod.ts";
 import {
   compactedTopic,
   noSuchPartition,
@@ -20,7 +20,6 @@ import {
 import type { Controls } from "../controls.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
 import type { RecordRules } from "../record-rules.ts";
-import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { recordsOf } from "./dead-letters.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
@@ -75,8 +74,7 @@ export interface Redriven {
 interface Run {
   readonly request: RedriveRequest;
   readonly from: Topic;
-  /** The Raft term in which it began. Another leader may have sent its letters since. */
-  readonly term: number;
+  readonly term: Term;
   readonly result: Redriven;
   /** Number of letters that it may still send back or skip for good. */
   left: number;
@@ -134,19 +132,30 @@ export class Redrive {
     this.isBusy = true;
     const result = { redriven: 0, copied: 0, skipped: 0, more: false };
     const place = { partition: -1, offset: 0, endOffset: 0, hasGap: false };
-    const { term } = replica.raft;
+    const term = replica.leadership.term();
     const run: Run = { request, from, term, result, left: request.max, ...place };
-    return settled(replica, () => this.#nextBatch(run))
-      .then((sent) => settled(replica, () => Promise.resolve(sent)))
-      .finally(() => {
-        this.isBusy = false;
-      });
+    return term.outcomeOf(this.#run(run)).finally(() => {
+      this.isBusy = false;
+    });
+  }
+
+  /** Handles some letters at a time, and the next ones once that is applied. */
+  async #run(run: Run): Outcome {
+    const { term, from, result } = run;
+    await term.settled();
+    while (from.mode === "sealed" && !result.more && this.#findLetters(run)) {
+      const refusal = await term.after(this.#sendSome(run));
+      await term.settled();
+      if (refusal !== undefined) return fail(refusal);
+    }
+    return succeed(result);
   }
 
   /** Moves on to the next partition that has letters. Returns false after the last. */
   #findLetters(run: Run): boolean {
     const { from } = run;
     const { only = {} } = run.request;
+    run.offset = Math.max(run.offset, from.startOffset[run.partition] ?? 0);
     while (run.offset >= run.endOffset) {
       const partition = ++run.partition;
       if (partition >= from.partitions) return false;
@@ -160,25 +169,15 @@ export class Redrive {
     return true;
   }
 
-  /** Handles some letters, and the next ones once that is applied. */
-  #nextBatch(run: Run): Outcome {
-    if (run.from.mode !== "sealed" || !this.#findLetters(run))
-      return Promise.resolve(succeed(run.result));
-    const { replica, read } = this.#parts;
-    const { from, partition } = run;
-    const next = (): Outcome => settled(replica, () => this.#nextBatch(run));
-    const offset = Math.max(run.offset, from.startOffset[partition] ?? 0);
-    run.offset = offset;
-    if (offset >= run.endOffset) return this.#nextBatch(run);
+  /** The next letters. None if they are damaged or deleted. */
+  #read(run: Run): Promise<readonly CopiedRecord[]> {
+    const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
-    const batch = read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
-    const letters =
-      batch instanceof Promise
-        ? batch.then((found) => recordsOf(found, offset, maxRecords))
-        : Promise.resolve(recordsOf(batch, offset, maxRecords));
-    return letters.then(
-      (records) => this.#letters(run, records.reverse(), next),
+    const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
+    if (!(batch instanceof Promise)) return Promise.resolve(recordsOf(batch, offset, maxRecords));
+    return batch.then(
+      (found) => recordsOf(found, offset, maxRecords),
       (error: unknown) => {
         if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
         // A lost pack may hold millions of letters, so the caller must learn its name.
@@ -187,16 +186,16 @@ export class Redrive {
         run.offset = Math.max(offset + 1, error.nextOffset ?? 0);
         run.result.skipped += run.offset - offset;
         run.hasGap = true;
-        return next();
+        return [];
       },
     );
   }
 
-  /** @param letters The letters from the run's offset on, the next one last. */
-  #letters(run: Run, letters: CopiedRecord[], next: () => Outcome): Outcome {
-    for (let letter = letters.pop(); letter !== undefined; letter = letters.pop()) {
-      const refusal = this.#refusal(run);
-      if (refusal !== undefined) return Promise.resolve(fail(refusal));
+  /** Handles the letters of one read. Resolves with the refusal that ends the redrive, if there is one. */
+  async #sendSome(run: Run): Promise<Refusal | undefined> {
+    const { term } = run;
+    for (const letter of await term.after(this.#read(run))) {
+      if (this.#refusal(run) !== undefined) break;
       const origin = originOf(letter.headers);
       const queue = origin && this.#revival.queueOf(origin, run.from);
       const marks = this.#marksOf(run);
@@ -213,41 +212,32 @@ export class Redrive {
         run.offset += 1;
         continue;
       }
-      if (run.left === 0) return Promise.resolve(succeed({ ...run.result, more: true }));
-      if (marks !== undefined && run.hasGap && !this.#revival.hasRoom(marks))
-        return Promise.resolve(fail(QUEUES_FULL));
-      if (run.hasGap && marks === undefined)
-        return this.#createMarks(run).then((made) => (made.ok ? next() : made));
-      if (origin !== undefined && queue !== undefined)
-        return this.#send(run, letter, origin, queue).then((stop) =>
-          stop === undefined ? this.#letters(run, letters, next) : fail(stop),
-        );
-      this.#count(run, "skipped");
+      run.result.more = run.left === 0;
+      if (run.result.more) return undefined;
+      if (run.hasGap && marks === undefined) {
+        const made = await term.after(this.#createMarks(run));
+        return made.ok ? undefined : made.error;
+      }
+      if (marks !== undefined && run.hasGap && !this.#revival.hasRoom(marks)) return QUEUES_FULL;
+      if (origin === undefined || queue === undefined) {
+        this.#count(run, "skipped");
+        continue;
+      }
+      const isStored = await term.after(this.#revival.isStored(letter, origin, queue));
+      if (this.#refusal(run) !== undefined) break;
+      const revived =
+        this.#revival.queueOf(origin, run.from) === queue
+          ? this.#revival.revive({ letter, origin, queue, isStored }, PROGRESS_RESERVED_BYTES)
+          : succeed("skipped" as const);
+      if (!revived.ok) return revived.error;
+      this.#count(run, revived.value);
     }
-    return next();
-  }
-
-  #send(
-    run: Run,
-    letter: CopiedRecord,
-    origin: Origin,
-    queue: Queue,
-  ): Promise<Refusal | undefined> {
-    return this.#revival.isStored(letter, origin, queue).then((isStored) => {
-      const refusal = this.#refusal(run);
-      if (refusal !== undefined) return refusal;
-      const isBelieved = this.#revival.queueOf(origin, run.from) === queue;
-      const revived = isBelieved
-        ? this.#revival.revive({ letter, origin, queue, isStored }, PROGRESS_RESERVED_BYTES)
-        : succeed("skipped" as const);
-      if (revived.ok) this.#count(run, revived.value);
-      return revived.ok ? undefined : revived.error;
-    });
+    return this.#refusal(run);
   }
 
   #refusal({ from, term }: Run): Refusal | undefined {
-    const { gate, raft, state } = this.#parts.replica;
-    if (raft.term !== term) return gate.refusalOfOthers;
+    const { gate, state } = this.#parts.replica;
+    if (term.isOver) return gate.refusalOfOthers;
     const isGone = state.byId(from.id) === undefined || from.isBeingDeleted;
     return gate.refusal ?? gate.diskRefusal ?? (isGone ? noSuchTopic(from.name) : undefined);
   }

@@ -98,7 +98,6 @@ export class Revival {
     const changes = this.#changes;
     const topic = state.byId(queue.topicId);
     if (topic === undefined) return succeed("skipped");
-    changes.trim();
     const keyHash = keyHashOf(queue, letter.key);
     const isStored = believed.isStored && offset >= (topic.startOffset[partition] ?? 0);
     if (isStored && this.#isUnsettled(queue, origin, keyHash)) return succeed("skipped");

@@ -53,7 +53,6 @@ export class Settling {
     }
     const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
-    this.#changes.trim();
     // Another request is changing one of the messages to settle. That request may be an earlier attempt of the same settlement.
     if (read.some(({ id }) => this.#changes.isBusy(queue, id)))
       return settled(this.#replica, () => this.settle(queue, settlements));

@@ -40,6 +40,7 @@ export class RocketTopics {
     this.#replica = replica;
     this.#tuning = tuning;
     this.#ring = new RocketRing(limits, tuning);
+    replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Bytes of memory that rocket (in-memory) topics take, and the number of records that were evicted for lack of space. */
@@ -291,7 +292,7 @@ export class RocketTopics {
   }
 
   /** This node is no longer the leader: drops all in-memory records, and wakes their readers, which must ask the new leader. */
-  drop(): void {
+  #drop(): void {
     const { state, readers } = this.#replica;
     const gate = this.#replica.gate.refusal ?? refuse("not_leader");
     for (const lane of this.#lanes.values()) this.#refuse(lane, gate);

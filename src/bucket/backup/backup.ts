@@ -7,14 +7,14 @@ import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { Guard } from "./guard.ts";
-import { Leadership, rhythmOf } from "./leadership.ts";
+import { Loops, rhythmOf } from "./loops.ts";
 import { Shipper } from "./shipper.ts";
 import { Sweeper } from "./sweeper.ts";
 
 /** Starts and ends the backup with this node's terms as the leader. */
 export class Backup {
   readonly #parts: BucketParts;
-  #leading: { readonly lead: Leadership; readonly shipper: Shipper } | undefined;
+  #leading: { readonly lead: Loops; readonly shipper: Shipper } | undefined;
   #probeMs = -Infinity;
 
   constructor(parts: BucketParts) {
@@ -51,7 +51,7 @@ export class Backup {
   }
 
   #lead(): void {
-    const lead = new Leadership(this.#parts);
+    const lead = new Loops(this.#parts);
     const guard = new Guard(lead);
     const shipper = new Shipper(lead, guard);
     this.#leading = { lead, shipper };

@@ -5,17 +5,17 @@ import { Backoff } from "../backoff.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
 import { type Done, encodeDone, packsOf } from "./catalog.ts";
 import type { Guard } from "./guard.ts";
-import { isPassing, type Leadership, NotNow, rhythmOf } from "./leadership.ts";
+import { isPassing, type Loops, NotNow, rhythmOf } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
 
 /** The checkpoints of one term. */
 export class Checkpoints {
-  readonly #lead: Leadership;
+  readonly #lead: Loops;
   readonly #guard: Guard;
   readonly #shipper: Shipper;
   #newest: Pick<Done, "applied" | "takenMs" | "bytes"> | undefined;
 
-  constructor(lead: Leadership, guard: Guard, shipper: Shipper) {
+  constructor(lead: Loops, guard: Guard, shipper: Shipper) {
     this.#lead = lead;
     this.#guard = guard;
     this.#shipper = shipper;

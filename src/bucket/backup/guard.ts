@@ -22,7 +22,7 @@ import {
   packsOf,
   readDone,
 } from "./catalog.ts";
-import { type Leadership, NotNow, rhythmOf } from "./leadership.ts";
+import { type Loops, NotNow, rhythmOf } from "./loops.ts";
 
 const FENCES = {
   foreign: {
@@ -57,13 +57,13 @@ export interface Found {
 export class Guard {
   /** The keys that this leader has uploaded since its last look. They need no comparison. */
   readonly uploaded = new Set<string>();
-  readonly #lead: Leadership;
+  readonly #lead: Loops;
   /** The next look lists the log objects after this key. */
   #after: string | undefined;
   #lookedMs = -Infinity;
   #looking: Promise<void> | undefined;
 
-  constructor(lead: Leadership) {
+  constructor(lead: Loops) {
     this.#lead = lead;
   }
 

@@ -5,7 +5,7 @@ import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import { type LogName, logKey } from "../layout.ts";
 import type { IndexRange } from "./catalog.ts";
 import type { Found, Guard } from "./guard.ts";
-import type { Leadership } from "./leadership.ts";
+import type { Loops } from "./loops.ts";
 
 /** The name under which the log remembers this reader's position. No node can have it as its id. */
 const READER = "(bucket)";
@@ -21,12 +21,12 @@ export class Shipper {
   gap: IndexRange | undefined;
   /** Bytes of the log since the last checkpoint began. */
   bytes = 0;
-  readonly #lead: Leadership;
+  readonly #lead: Loops;
   readonly #guard: Guard;
   /** The time of the oldest entry that waits for its upload. */
   #oldestMs: number | undefined;
 
-  constructor(lead: Leadership, guard: Guard) {
+  constructor(lead: Loops, guard: Guard) {
     this.#lead = lead;
     this.#guard = guard;
   }

@@ -20,17 +20,17 @@ import {
   readDone,
 } from "./catalog.ts";
 import type { Guard } from "./guard.ts";
-import { type Leadership, rhythmOf } from "./leadership.ts";
+import { type Loops, rhythmOf } from "./loops.ts";
 import { findMissingPacks, judgeBy, listPacks } from "./named-packs.ts";
 
 /** The deletions of one term. */
 export class Sweeper {
-  readonly lead: Leadership;
+  readonly lead: Loops;
   readonly #guard: Guard;
   /** When all packs were last listed, and the index of the horizon then. */
   #listed = { atMs: -Infinity, index: 0 };
 
-  constructor(lead: Leadership, guard: Guard) {
+  constructor(lead: Loops, guard: Guard) {
     this.lead = lead;
     this.#guard = guard;
   }

@@ -1,26 +1,18 @@
 // Lets a long task of the leader wait for ticks, so that it never holds the main thread, and ends it when the leadership ends.
 
+import type { Term } from "../../replica/mod.ts";
 import type { BucketParts } from "../parts.ts";
-
-/** Ends a task whose node has stopped leading, or has closed its log. */
-export class Deposed extends Error {}
 
 /** The pace of a task in one term. */
 export class Pace {
   readonly #parts: Pick<BucketParts, "replica" | "tuning">;
-  readonly #term: number;
+  readonly term: Term;
   #waiting: (() => void)[] = [];
   #spentBytes = 0;
-  #isClosed = false;
 
   constructor(parts: Pick<BucketParts, "replica" | "tuning">) {
     this.#parts = parts;
-    this.#term = parts.replica.raft.term;
-  }
-
-  get isOver(): boolean {
-    const { replica } = this.#parts;
-    return this.#isClosed || !replica.isLeading || replica.raft.term !== this.#term;
+    this.term = parts.replica.leadership.term();
   }
 
   tick(): void {
@@ -30,16 +22,9 @@ export class Pace {
     for (const wake of waiting) wake();
   }
 
-  close(): void {
-    this.#isClosed = true;
-    this.tick();
-  }
-
-  /** Awaits a result. Rejects with `Deposed` if the task is over by then, like all other methods. */
-  async after<T>(result: T | Promise<T>): Promise<T> {
-    const value = await result;
-    if (this.isOver) throw new Deposed();
-    return value;
+  /** Waits for a result. Rejects with `Deposed` if the term is over by then, like all other methods. */
+  after<T>(result: T | Promise<T>): Promise<T> {
+    return this.term.after(result);
   }
 
   /** Counts work of the main thread as bytes, and waits for the next tick once there was enough of it. */
@@ -55,6 +40,6 @@ export class Pace {
   }
 
   #nextTick(): Promise<void> | undefined {
-    return this.#isClosed ? undefined : new Promise((wake) => this.#waiting.push(wake));
+    return this.term.isOver ? undefined : new Promise((wake) => this.#waiting.push(wake));
   }
 }

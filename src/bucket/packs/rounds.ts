@@ -5,6 +5,7 @@ import { succeed } from "../../lib/result.ts";
 import type { ControlCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
 import { packedUpTo, packStored } from "../../model/pack-commands.ts";
+import { Deposed } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import { Backoff } from "../backoff.ts";
 import { packKey } from "../layout.ts";
@@ -13,7 +14,7 @@ import { BucketError } from "../port.ts";
 import { encodePack, headBytes, type NewRun, type PackHead, parseHead } from "./format.ts";
 import { gather } from "./gather.ts";
 import { isPackable } from "./gathered.ts";
-import { Deposed, Pace } from "./pace.ts";
+import { Pace } from "./pace.ts";
 
 /** Runs one round at a time, while the local files exceed `localBytes` or the disk is short. */
 export class Rounds {
@@ -38,7 +39,7 @@ export class Rounds {
     if (this.#isBusy || settings.localBytes === 0) return;
     if (!replica.isLeading) status.backlogBytes = 0;
     if (!replica.isLeading || replica.state.featureLevel < FEATURE.packs) return;
-    if (this.#pace === undefined || this.#pace.isOver) {
+    if (this.#pace === undefined || this.#pace.term.isOver) {
       this.#pace = new Pace(this.#parts);
       this.#writer = undefined;
     }
@@ -61,7 +62,7 @@ export class Rounds {
   }
 
   close(): void {
-    this.#pace?.close();
+    this.#pace?.tick();
   }
 
   #failed(error: unknown): void {
@@ -69,7 +70,7 @@ export class Rounds {
     this.#writer = undefined;
     this.#backoff.failed();
     if (error instanceof BucketError) logger.warn("pack_failed", { message: error.message });
-    else if (!(error instanceof Deposed) && this.#pace?.isOver !== true) fail(error);
+    else if (!(error instanceof Deposed) && this.#pace?.term.isOver !== true) fail(error);
   }
 
   /** Resolves with whether it has packed anything. */

@@ -2,7 +2,6 @@
 // for them: this file replaces parts of a node or changes its incoming messages.
 
 import { Sequences } from "../../../src/broker/kafka/sequences.ts";
-import { Pending } from "../../../src/broker/pending.ts";
 import { QueueChanges } from "../../../src/broker/queues/queue-changes.ts";
 import { Settling } from "../../../src/broker/queues/settling.ts";
 import { packsOf } from "../../../src/bucket/backup/catalog.ts";
@@ -26,6 +25,7 @@ import { CleanScan } from "../../../src/replica/clean-scan.ts";
 import { Intake } from "../../../src/replica/intake.ts";
 import type { Delivery, PeerHello, Replica, Transport } from "../../../src/replica/mod.ts";
 import { decodePeer, encodeRaft } from "../../../src/replica/peer-codec.ts";
+import { Pending } from "../../../src/replica/pending.ts";
 import { PeerPositions } from "../../../src/replica/positions.ts";
 import { ProducerTable } from "../../../src/topics/mod.ts";
 import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";

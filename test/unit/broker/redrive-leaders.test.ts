@@ -93,3 +93,17 @@ test("a redrive that waits to create the marks of letters leaves those of anothe
   cluster.settle();
   expect(finish(cluster, "ack")).toEqual([1]);
 });
+
+test.each(["dead", "jobs"])(
+  "a redrive whose topic is deleted while it reads %s ends, and the next one runs",
+  (slow) => {
+    const { cluster, old, sent, endRead } = slowRedrive(slow, {});
+    cluster.good(old.broker.deleteTopic("dead"));
+
+    endRead();
+
+    expect(cluster.refusal(sent)).toBe("topic_not_found");
+    cluster.topic("dead");
+    expect(cluster.good(redrive(old, {})).redriven).toBe(0);
+  },
+);

@@ -1,13 +1,11 @@
-// One term of this node as the leader, in which its backup runs as a few loops. Every wait rejects once the term is over, so no
-// loop touches the log or the bucket after that.
+// The loops in which a leader runs its backup. Every wait rejects once the term is over, so no loop touches the log or the
+// bucket after that.
 
 import { DiskFailure } from "../../lib/fatal.ts";
+import { Deposed, type Term } from "../../replica/mod.ts";
 import { Backoff } from "../backoff.ts";
 import type { BucketParts } from "../parts.ts";
 import { type Bucket, BucketError } from "../port.ts";
-
-/** Ends a loop whose term is over. */
-class Ended extends Error {}
 
 /** A reason outside the bucket to try again later. */
 export class NotNow extends Error {}
@@ -20,13 +18,13 @@ export const rhythmOf = ({ settings: { keepMs }, tuning }: BucketParts) => ({
 });
 
 /** What the loops of one term share. */
-export class Leadership {
+export class Loops {
   readonly parts: BucketParts;
   readonly clusterId: string;
   readonly bucket: Bucket;
   /** Called when the term ends. */
   onEnd: () => void = () => undefined;
-  readonly #term: number;
+  readonly #term: Term;
   readonly #waiting = new Map<() => void, () => boolean>();
   #isEnded = false;
 
@@ -34,7 +32,7 @@ export class Leadership {
     const { bucket, replica } = parts;
     this.parts = parts;
     this.clusterId = replica.self.clusterId;
-    this.#term = replica.raft.term;
+    this.#term = replica.leadership.term();
     this.bucket = {
       put: (key, bytes) => this.during(() => bucket.put(key, bytes)),
       get: (key, range) => this.during(() => bucket.get(key, range)),
@@ -44,8 +42,7 @@ export class Leadership {
   }
 
   get isOver(): boolean {
-    const { replica } = this.parts;
-    return this.#isEnded || !replica.isLeading || replica.raft.term !== this.#term;
+    return this.#isEnded || this.#term.isOver;
   }
 
   get nowMs(): number {
@@ -69,7 +66,7 @@ export class Leadership {
 
   /** Throws if the term is over. */
   check(): void {
-    if (this.isOver) throw new Ended();
+    if (this.isOver) throw new Deposed();
   }
 
   /** Runs an operation, and passes on its outcome only within the term. */
@@ -100,7 +97,7 @@ export class Leadership {
   /** Starts a loop. An error that it does not expect ends the process. */
   run(loop: () => Promise<void>): void {
     loop().catch((error: unknown) => {
-      if (!(error instanceof Ended)) this.parts.fail(error);
+      if (!(error instanceof Deposed)) this.parts.fail(error);
     });
   }
 

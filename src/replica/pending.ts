@@ -8,35 +8,48 @@ export class Pending<Value> {
   #order: { readonly key: string; readonly index: number; readonly weight: number }[] = [];
   #head = 0;
   #weight = 0;
+  readonly #log: { readonly appliedIndex: number };
+
+  /** Use `Leadership.pending`, which also clears the map. */
+  constructor(log: { readonly appliedIndex: number }) {
+    this.#log = log;
+  }
 
   /** Number of keys that have a change in a log entry that is not applied yet. */
   get size(): number {
+    this.#trim();
     return this.#values.size;
   }
 
   /** Sum of the weights that callers gave the unapplied changes, such as a number of new keys or bytes. */
   get weight(): number {
+    this.#trim();
     return this.#weight;
   }
 
   get(key: string): Value | undefined {
+    this.#trim();
     return this.#values.get(key)?.value;
   }
 
   /** The keys that have an unapplied change. */
   keys(): Iterable<string> {
+    this.#trim();
     return this.#values.keys();
   }
 
   /** Records the value that the unapplied log entry at `index` sets for a key. That entry must be the newest in the log. */
   set(key: string, value: Value, index: number, weight = 0): void {
+    this.#trim();
     this.#values.set(key, { value, index });
     this.#order.push({ key, index, weight });
     this.#weight += weight;
   }
 
-  /** Drops the pending changes of log entries up to `appliedIndex`: the applied state includes them. */
-  trim(appliedIndex: number): void {
+  /** Drops the changes that the applied state includes. Each access does so: a map that is not used costs a turn nothing. */
+  #trim(): void {
+    const { appliedIndex } = this.#log;
+    if ((this.#order[this.#head]?.index ?? Infinity) > appliedIndex) return;
     for (let next = this.#order[this.#head]; next !== undefined && next.index <= appliedIndex; ) {
       if (this.#values.get(next.key)?.index === next.index) this.#values.delete(next.key);
       this.#weight -= next.weight;

@@ -61,7 +61,7 @@ export {
 export type { TopicReport } from "./inspect/topics.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export type { KeyRule } from "./keys/key-compactor.ts";
-export { hasEntries, type LiveSegment } from "./live-segment.ts";
+export type { LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles } from "./offered-files.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";

@@ -1,11 +1,11 @@
-// Which test files belong to `npm test`, and which only to `npm run test:all`. A new file outside `test/fault` is quick
-// unless it is listed here.
+// Which test files belong to `npm test`, and which only to `npm run test:all`. A new file is quick unless it or its
+// folder is listed here.
 
 import { readFileSync } from "node:fs";
 
 /** Files that are slow, or are of no use without a program besides Node and npm. */
 const SLOW = [
-  "test/fault/**",
+  "test/{backup,bucket,cli,client,cluster,console,fault,http,kafka,kv,packaging,queries,queues,topics}/**",
   "test/contract/*-page.test.ts",
   "test/contract/{samples,samples-with-setup,queue-workers,service-manager}.test.ts",
   "test/contract/{first-start,generated-client,kubernetes,threads}.test.ts",
@@ -14,13 +14,16 @@ const SLOW = [
   "test/unit/build/install.test.ts",
 ];
 
-/** The process tests that prove durability on the binary: `kill -9` during writes, and the failover of three nodes. */
-const QUICK_FAULTS = ["test/fault/{kill-loop,cluster/kills}.test.ts"];
+/** Quick files in slow folders: `kill -9` during writes, the failover of three nodes, and the contract of Kafka's protocol. */
+const QUICK = [
+  "test/{fault/kill-loop,cluster/kills}.test.ts",
+  "test/kafka/{admin,groups,records}.test.ts",
+];
 
 const matches = (patterns: readonly string[], file: string): boolean =>
   patterns.some((pattern) => new Bun.Glob(pattern).match(file));
 
-const isQuick = (file: string): boolean => !matches(SLOW, file) || matches(QUICK_FAULTS, file);
+const isQuick = (file: string): boolean => !matches(SLOW, file) || matches(QUICK, file);
 
 /** Whether some tests of a file are skipped on a machine that has only Node and npm. */
 const usesPrograms = (file: string): boolean =>

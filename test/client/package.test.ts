@@ -1,0 +1,92 @@
+// Packs the client library and uses the package: on Node and with the compiler. Runs the programs of its page.
+
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { $ } from "bun";
+import { buildClient } from "../../packaging/client.ts";
+import { hasTools } from "../support/available.ts";
+import { testDirectory } from "../support/disk/test-directory.ts";
+import { startNode } from "../support/process/node.ts";
+
+setDefaultTimeout(120_000);
+
+const ROOT = join(import.meta.dir, "../..");
+const work = mkdtempSync(join(tmpdir(), "ayder-client-"));
+const app = join(work, "app");
+afterAll(() => rmSync(work, { recursive: true, force: true }));
+
+async function blocksOf(page: string): Promise<string[]> {
+  const text = await Bun.file(join(ROOT, page)).text();
+  return [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code ?? "");
+}
+
+async function run(file: string, url: string): Promise<string> {
+  const { stdout, stderr, exitCode } = await $`node ${file}`
+    .cwd(app)
+    .env({ PATH: process.env["PATH"], AYDER_NODES: url })
+    .nothrow()
+    .quiet();
+  expect({ exitCode, errors: `${stderr}` }).toEqual({ exitCode: 0, errors: "" });
+  return `${stdout}`;
+}
+
+describe.if(hasTools("node", "npm"))("the package of the client", () => {
+  beforeAll(async () => {
+    await buildClient(join(work, "built"));
+    const tarball = (await $`npm pack --silent ./built`.cwd(work).text()).trim();
+    await Bun.write(join(app, "package.json"), '{"type":"module"}');
+    await $`npm install --offline --no-audit ${join(work, tarball)}`.cwd(app).quiet();
+    expect(readdirSync(join(app, "node_modules")).filter((it) => it[0] !== ".")).toEqual([
+      "ayder-client",
+    ]);
+    // What the full package has for `ayder/client`. The test of that package installs all of it.
+    cpSync(join(work, "built"), join(app, "node_modules/ayder/dist/client"), { recursive: true });
+    cpSync(join(ROOT, "package.json"), join(app, "node_modules/ayder/package.json"));
+  });
+
+  test("the example application counts each order once, also when it runs again", async () => {
+    await using node = await startNode({ dataDir: testDirectory() });
+    cpSync(join(ROOT, "docs/examples/shop.mjs"), join(app, "shop.mjs"));
+    const output = "spent/ada 1135\nspent/bo 1145\nspent/cy 1155\n30 receipts\n";
+
+    expect(await run("shop.mjs", node.url)).toBe(output);
+    expect(await run("shop.mjs", node.url)).toBe(output);
+  });
+
+  test.each([
+    ["README.md", /^{ item: 'pen' }\n$/],
+    ["docs/concepts/client.md", /^u17 { item: 'pen' }\n.*dark\n.*orders: 2/s],
+  ])("the program of %s runs on Node", async (page, output) => {
+    await using node = await startNode({ dataDir: testDirectory() });
+    const program = (await blocksOf(page)).join("").replaceAll("http://localhost:1109", node.url);
+    // The README's loop is endless.
+    await Bun.write(
+      join(app, "page.js"),
+      program.replace(/(console\.log\(message\.json\(\)\));\n$/, "{ $1; break; }"),
+    );
+
+    expect(await run("page.js", node.url)).toMatch(output);
+  });
+
+  test("the declarations type a program under both names", async () => {
+    await Bun.write(
+      join(app, "typed.ts"),
+      `import { Ayder, AyderError } from "ayder-client";
+      import { Ayder as Same } from "ayder/client";
+      export const offset: number = (await new Same().produce("t", 1)).offset;
+      // @ts-expect-error
+      await new Ayder().produce("t", 1, { delay: 5 });
+      // @ts-expect-error
+      new AyderError("no_such_code", "");`,
+    );
+    const flags = ["--noEmit", "--strict", "--module", "nodenext", "--target", "es2022"];
+    const checked = await $`${join(ROOT, "node_modules/.bin/tsc")} ${flags} typed.ts`
+      .cwd(app)
+      .nothrow()
+      .quiet();
+
+    expect([checked.exitCode, `${checked.stdout}`]).toEqual([0, ""]);
+  });
+});

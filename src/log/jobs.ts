@@ -1,8 +1,8 @@
 // Jobs on files that would block the serving thread. Input and output are plain data, because a job runs on another thread.
 // `run-job.ts` runs them.
 
+import type { SieveOrder } from "./compaction/sieve.ts";
 import type { ChainEnd } from "./format/segment.ts";
-import type { SieveOrder } from "./keys/sieve.ts";
 
 /** A background job that writes the offset index and the file of state changes (delta) of one sealed segment. */
 export interface DeriveJob {

@@ -21,6 +21,7 @@ export { BackupSource } from "./backup/source.ts";
 export { type StoredPosition, type StoredRecord, StoredTopic } from "./backup/stored-topic.ts";
 export { tablesOf } from "./backup/tables.ts";
 export { missingIn, openBackup, type VerifiedBackup, verifyBackup } from "./backup/verify.ts";
+export type { KeyRule } from "./compaction/key-compactor.ts";
 export {
   type Disk,
   type DiskCompletion,
@@ -60,7 +61,6 @@ export {
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
-export type { KeyRule } from "./keys/key-compactor.ts";
 export type { LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles } from "./offered-files.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";

@@ -1,12 +1,12 @@
 // Runs the log's background jobs. Each can be interrupted after any file operation, and run again after a restart.
 
 import { assertNever } from "../lib/assert.ts";
+import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
 import type { Files } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
 import { META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
-import { mapKeys, siftChunks } from "./keys/key-jobs.ts";
 import { deriveArchive, planArchive, writeArchive } from "./reclaim/archive-jobs.ts";
 import { deriveSegment } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";

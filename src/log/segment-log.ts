@@ -5,6 +5,7 @@
 import { assert } from "../lib/assert.ts";
 import { doublingBounds, Histogram } from "../lib/histogram.ts";
 import type { BackupHead, OpenPart } from "./backup/format.ts";
+import type { KeyCompactor } from "./compaction/key-compactor.ts";
 import { type Disk, type DiskCompletion, type DiskFile, FileError, isUnreadable } from "./disk.ts";
 import { writeFailed } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
@@ -24,7 +25,6 @@ import { ArchiveRepair } from "./healing/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
 import type { LogHolds } from "./holds.ts";
-import type { KeyCompactor } from "./keys/key-compactor.ts";
 import { freshSegment, hasEntries, type LiveSegment, nameOf, noteEntry } from "./live-segment.ts";
 import type { OfferedFiles } from "./offered-files.ts";
 import { EntryReader } from "./read/entry-reader.ts";

@@ -5,6 +5,7 @@ import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { Sieve } from "../compaction/sieve.ts";
 import { damaged, type Files } from "../disk.ts";
 import {
   encodeArchiveHeader,
@@ -30,7 +31,6 @@ import type {
   PlanArchiveJob,
   WriteArchiveJob,
 } from "../jobs.ts";
-import { Sieve } from "../keys/sieve.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { visitStretches } from "./stretches.ts";
 

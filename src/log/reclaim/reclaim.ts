@@ -4,6 +4,8 @@
 // the register of holds keeps.
 
 import { assert } from "../../lib/assert.ts";
+import type { KeyCompactor } from "../compaction/key-compactor.ts";
+import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
 import type { FileError, Files } from "../disk.ts";
 import { keptBytes } from "../format/archive.ts";
 import { writeFailed } from "../format/damage.ts";
@@ -14,8 +16,6 @@ import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segmen
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { ArchivePlan, JobResult, WriteArchiveJob } from "../jobs.ts";
-import type { KeyCompactor } from "../keys/key-compactor.ts";
-import type { KeyStep, KeySteps } from "../keys/key-pass.ts";
 import { archiveOf, hasEntries, type LiveSegment, nameOf, openArchive } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";

@@ -2,6 +2,7 @@
 // merges those snapshots into a full one. Jobs run one at a time on another thread. Each can be interrupted and run again.
 
 import { assert } from "../../lib/assert.ts";
+import { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
@@ -12,7 +13,6 @@ import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
 import type { DiskJob } from "../jobs.ts";
-import { KeyCompactor } from "../keys/key-compactor.ts";
 import { archiveOf, type LiveSegment, newSegmentHeader, sealedOf } from "../live-segment.ts";
 import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
 import type { Floors } from "../reclaim/live-share.ts";

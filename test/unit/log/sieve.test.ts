@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { KeyMap } from "../../../src/log/keys/key-map.ts";
-import { type PartitionOrder, Sieve } from "../../../src/log/keys/sieve.ts";
+import { KeyMap } from "../../../src/log/compaction/key-map.ts";
+import { type PartitionOrder, Sieve } from "../../../src/log/compaction/sieve.ts";
 import { holeSize, putHole, putRecord, RecordCursor, traitsOf } from "../../../src/model/record.ts";
 
 const PARTITION = 259;

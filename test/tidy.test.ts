@@ -24,11 +24,11 @@ const LAYOUT =
   /(?:CONTROL|HEAD|HEADER|FRAME|FIXED|SLOT|DIRECTORY|POINT|BLOCK|PADDING|RESERVED|OVERHEAD|OUTCOME|REMEMBERED|COMMITTED)_BYTES$/;
 /** Constants allowed outside `tuning.ts`: limits of file and message formats, and I/O sizes. None triggers any work. */
 const FORMAT_LIMITS = [
-  "broker/keys/counters.ts: COUNTER_BYTES_MAX",
-  "broker/keys/key-budget.ts: EMPTY_NAMESPACE_BYTES",
-  "broker/keys/namespaces.ts: FLOOR_BYTES",
-  "broker/keys/namespaces.ts: ID_MAX",
-  "broker/keys/namespaces.ts: REMOVED_BYTES",
+  "broker/kv/counters.ts: COUNTER_BYTES_MAX",
+  "broker/kv/key-budget.ts: EMPTY_NAMESPACE_BYTES",
+  "broker/kv/namespaces.ts: FLOOR_BYTES",
+  "broker/kv/namespaces.ts: ID_MAX",
+  "broker/kv/namespaces.ts: REMOVED_BYTES",
   "broker/rocket/page.ts: MARK_BYTES",
   "log/backup/format.ts: BACKUP_PIECE_BYTES",
   "log/backup/format.ts: END_MARK_BYTES",

@@ -12,7 +12,7 @@ export { CONSUMER_TYPE } from "./groups/consumer-protocol.ts";
 export type { Joining, Seat, Share } from "./groups/coordinator.ts";
 export type { GroupView, Position } from "./groups/kafka-groups.ts";
 export type { TransactionError, Transactor } from "./kafka/kafka-transactions.ts";
-export type { KeyChange, KeyChangesFound } from "./keys/key-changes.ts";
+export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
 export { NodeProbe } from "./probe.ts";
 export type { Job } from "./queues/job-search.ts";
 export type { QueueStatus } from "./queues/queues.ts";

@@ -22,7 +22,7 @@ import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from ".
 import { GroupCommits } from "./groups/group-commits.ts";
 import type { GroupMembers } from "./groups/group-members.ts";
 import { Idempotency, rememberedBytes, TRANSACTION_SCOPE } from "./idempotency.ts";
-import { casMismatch, type KeyValues, type KvStep } from "./keys/key-values.ts";
+import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
 import { nextPartition } from "./produce.ts";
 import type { HeldInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";

@@ -2,7 +2,7 @@
 // quiet topic beside a busy one. Most thresholds are small random values. The simulation checks totals: expired data is deleted, memory is released, a restart
 // finds the same data, and no event loop pass (turn) does too much work.
 
-import { KeyValues } from "../../src/broker/keys/key-values.ts";
+import { KeyValues } from "../../src/broker/kv/key-values.ts";
 import { KvState } from "../../src/kv/mod.ts";
 import { KV_TUNING } from "../../src/kv/tuning.ts";
 import { FatalError } from "../../src/lib/fatal.ts";

@@ -1,7 +1,7 @@
 // Tests the bound on real memory that docs/concepts/keys.md states, for keys of any size that come and go in any order.
 
 import { expect, test } from "bun:test";
-import { KEY_OVERHEAD_BYTES } from "../../../src/broker/keys/key-budget.ts";
+import { KEY_OVERHEAD_BYTES } from "../../../src/broker/kv/key-budget.ts";
 import { KvState } from "../../../src/kv/mod.ts";
 import { ByteWriter, encodeText, viewOf } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";

@@ -2,7 +2,7 @@
 // to what the limits count, and deleting everything gives every budget back.
 
 import { namespaceScope } from "../../../src/broker/idempotency.ts";
-import { EMPTY_NAMESPACE_BYTES, KEY_OVERHEAD_BYTES } from "../../../src/broker/keys/key-budget.ts";
+import { EMPTY_NAMESPACE_BYTES, KEY_OVERHEAD_BYTES } from "../../../src/broker/kv/key-budget.ts";
 import type { Broker } from "../../../src/broker/mod.ts";
 import type { KvState } from "../../../src/kv/mod.ts";
 import { KV_TUNING } from "../../../src/kv/tuning.ts";

@@ -2,7 +2,7 @@
 // that the clients reach, or a recovery under load.
 
 import { readFileSync } from "node:fs";
-import { KeyValues } from "../../../src/broker/keys/key-values.ts";
+import { KeyValues } from "../../../src/broker/kv/key-values.ts";
 import { Transactions } from "../../../src/broker/transactions.ts";
 import { KvState } from "../../../src/kv/mod.ts";
 import { KV_TUNING } from "../../../src/kv/tuning.ts";

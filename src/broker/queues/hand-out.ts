@@ -19,7 +19,7 @@ import {
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Gathering } from "./gathering.ts";
+import type { Gathering } from "./key-backlog.ts";
 import { leaseText } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecord, UnseenRecords } from "./unseen.ts";

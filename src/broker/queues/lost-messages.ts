@@ -7,7 +7,7 @@ import { MESSAGE_SETTLED_BYTES, QUEUE_ADVANCED_BYTES, SETTLED } from "../../mode
 import type { Replica } from "../../replica/mod.ts";
 import type { Looks, Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Gathering } from "./gathering.ts";
+import type { Gathering } from "./key-backlog.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);

@@ -88,6 +88,8 @@ export class FileSender {
   readonly #tooMuchMs = new Map<string, number>();
   /** By follower of version 0.3.0: the files that it has fetched. It verifies them only then, and does not say which one it rejects. */
   readonly #fetched = new Map<string, readonly OfferedFile[]>();
+  /** Sequence numbers, with which file names begin, of the files that a follower was last unable to use. */
+  #rejected: readonly number[] = [];
   readonly #pieces: Uint8Array[] = [];
 
   constructor(options: SendOptions) {
@@ -121,6 +123,10 @@ export class FileSender {
       known.offeredMs = now;
       return known.offer;
     }
+    // A rejected file that has proved to be damaged would be rejected again, so wait for its repair.
+    const segments = this.#options.log.segments.all();
+    if (segments.some((file) => file.isDamaged && this.#rejected.includes(file.sequence)))
+      return undefined;
     const offered = filesOf(offer);
     // Send no snapshot that is much larger than the entries the follower lacks: entries arrive during each transfer, so transfers would never end.
     if (
@@ -292,7 +298,11 @@ export class FileSender {
   ): void {
     const fetched = (this.#fetched.get(to) ?? []).map(({ name }) => name);
     this.#fetched.delete(to);
-    if (!isInstalled) this.#options.log.scrubFiles(rejected === undefined ? fetched : [rejected]);
+    if (!isInstalled) {
+      const names = rejected === undefined ? fetched : [rejected];
+      this.#rejected = names.map((name) => Number.parseInt(name, 10));
+      this.#options.log.scrubFiles(names);
+    }
     this.end(to, !isInstalled);
   }
 

@@ -267,3 +267,21 @@ test("a follower on a slow link does not ask again for pieces that are on their 
   expect(seen.pieces).toBe(files.length);
   expectWhole();
 });
+
+test("the leader does not offer a rejected file again before it has repaired it", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const name = offeredBy(leader).find(({ kind }) => kind === "archive")?.name ?? "";
+  leader.disk.corruptSyncedSector(name, 4300);
+  const other = cluster.nodes.find((node) => node !== leader && node !== wiped) as SimMember;
+  // The only node with a good copy does not hear the requests for it.
+  rewrite(other, (message) =>
+    message.kind === "wantRecords" ? { kind: "lacksEntries", index: 0 } : message,
+  );
+  wiped.start();
+  cluster.pass(20_000);
+  expect(said(wiped, "files_failed")).toHaveLength(1);
+
+  rewrite(other, (message) => message);
+  cluster.until(() => wiped.hasSaid("files_installed"));
+  expectWhole();
+});

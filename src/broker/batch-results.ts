@@ -6,6 +6,7 @@
 
 import type { BatchRecord, BatchRequest, BatchResult } from "../model/batch.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { DUPLICATE, isRepeat } from "../model/produce.ts";
 import { putVarint, varintSize } from "../model/record.ts";
 import { noSuchPartition, type Topic } from "../topics/mod.ts";
 import { nextPartition, type Spread } from "./produce.ts";
@@ -40,7 +41,7 @@ export function encodeResults(
     if ("code" in result) {
       count += 1;
       exceptions.push(i, 0);
-    } else if (result.duplicate > 0) {
+    } else if (isRepeat(result.duplicate)) {
       count += 1;
       exceptions.push(i, result.duplicate, result.partition, result.offset);
     } else if (isUsed[result.partition] !== true) {
@@ -80,7 +81,10 @@ export function decodeResults(
   for (let left = read(); left > 0; left--) {
     const i = read();
     const duplicate = read();
-    exceptions.set(i, duplicate > 0 ? { partition: read(), offset: read(), duplicate } : undefined);
+    exceptions.set(
+      i,
+      isRepeat(duplicate) ? { partition: read(), offset: read(), duplicate } : undefined,
+    );
   }
   const nextOffsets: number[] = [];
   return records.map((record, i) => {
@@ -90,6 +94,6 @@ export function decodeResults(
     const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
     const offset = nextOffsets[partition] ?? read();
     nextOffsets[partition] = offset + 1;
-    return { partition, offset, duplicate: 0 };
+    return { partition, offset, duplicate: DUPLICATE.no };
   });
 }

@@ -6,6 +6,7 @@ import { encodeText } from "../lib/bytes.ts";
 import { Fingerprint, hash32 } from "../lib/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { DUPLICATE, NO_ENTRY, SYNCED } from "../model/produce.ts";
 import type { Replica } from "../replica/mod.ts";
 import { KeyWindow } from "../topics/mod.ts";
 
@@ -96,12 +97,12 @@ export class Idempotency {
     return known.fingerprintLow === low && known.fingerprintHigh === high;
   }
 
-  /** Answers a retried request with the outcome that `find` has just returned for its idempotency key. @param duplicate See `ProduceSink.produced`. */
+  /** Answers a retried request with the outcome that `find` has just returned for its idempotency key. @param duplicate A value of `DUPLICATE`. */
   repeat(waiter: number, known: Readonly<Remembered>, duplicate: number): void {
     const { callbacks, sink } = this.#replica;
     const { partition, firstOffset, count } = known;
     const answer = (): void =>
-      sink.produced(waiter, firstOffset, count, partition, 0, -1, duplicate);
+      sink.produced(waiter, firstOffset, count, partition, NO_ENTRY, SYNCED.unknown, duplicate);
     // If the original request is committed, answer the retry at once: its outcome stays valid, whichever node is the leader.
     if (this.#foundIndex === 0) queueMicrotask(answer);
     else callbacks.add(this.#foundIndex, answer, (refusal) => sink.refused(waiter, refusal));
@@ -122,7 +123,7 @@ export class Idempotency {
     if (known === undefined) return false;
     if (this.isSame(known)) {
       note(known.detail.slice());
-      this.repeat(waiter, known, 1);
+      this.repeat(waiter, known, DUPLICATE.yes);
     } else {
       this.refuseLater(waiter, refuse("idempotency_key_reused"));
     }

@@ -4,7 +4,14 @@
 import type { BatchRecord, BatchRequest, BatchResult } from "../model/batch.ts";
 import { CHUNK_COMMAND_BYTES } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import { emptyRequest, type ProduceRequest } from "../model/produce.ts";
+import {
+  DUPLICATE,
+  emptyRequest,
+  firstWrite,
+  NO_ENTRY,
+  type ProduceRequest,
+  SYNCED,
+} from "../model/produce.ts";
 import { type RecordTraits, recordSize } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
 import { NO_ROCKET_KEY, type Topic } from "../topics/mod.ts";
@@ -78,7 +85,11 @@ export class BatchProducer {
       }
       if (count++ === 0) this.#open(topic, batch, bytes, nowMs);
       const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
-      return { partition, offset: producer.append(topic, partition, request), duplicate: 0 };
+      return {
+        partition,
+        offset: producer.append(topic, partition, request),
+        duplicate: DUPLICATE.no,
+      };
     });
     note(results);
     if (key !== undefined) {
@@ -88,12 +99,12 @@ export class BatchProducer {
     } else if (count === 0) {
       // Nothing is logged, but the original of a duplicate may still be in flight.
       replica.confirm(
-        () => replica.sink.produced(waiter, 0, 0, 0, 0, -1, -1),
+        () => replica.sink.produced(waiter, 0, 0, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked),
         (reason) => replica.sink.refused(waiter, reason),
       );
       return;
     }
-    replica.concerns.add(batch.ack, waiter, 0, count, 0, key === undefined ? -1 : 0);
+    replica.concerns.add(batch.ack, waiter, 0, count, 0, firstWrite(key));
     replica.writes.wantSubmit();
   }
 
@@ -149,10 +160,10 @@ export class BatchProducer {
       count += 1;
       fill(request, one.record).traits = storedTraits(topic, one.record.traits);
       const offset = rocket.append(topic, one.partition, request);
-      return { partition: one.partition, offset, duplicate: 0 };
+      return { partition: one.partition, offset, duplicate: DUPLICATE.no };
     });
     note(results);
-    sink.produced(waiter, 0, count, 0, 0, -1, -1);
+    sink.produced(waiter, 0, count, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked);
   }
 }
 

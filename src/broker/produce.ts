@@ -4,7 +4,7 @@
 import { encodeText } from "../lib/bytes.ts";
 import type { Remembered } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { ProduceRequest } from "../model/produce.ts";
+import { DUPLICATE, firstWrite, type ProduceRequest } from "../model/produce.ts";
 import { packTraits } from "../model/record.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
 import { choosePartition, noSuchPartition, type Topic } from "../topics/mod.ts";
@@ -85,7 +85,7 @@ export class Producer {
       baseOffset,
       request.count,
       partition,
-      key === undefined ? -1 : 0,
+      firstWrite(key),
     );
     replica.writes.wantSubmit();
     return undefined;
@@ -119,10 +119,10 @@ export class Producer {
    * client may put a new timestamp into a retry.
    */
   duplicateOf(known: Readonly<Remembered>, request: ProduceRequest): number {
-    if (this.#keys.isSame(known)) return 1;
+    if (this.#keys.isSame(known)) return DUPLICATE.yes;
     // The original request may have named this partition or left the choice to the broker: compare its fingerprint with both variants.
     this.#print(request, request.partition >= 0 ? -1 : known.partition);
-    return this.#keys.isSame(known) ? 1 : 2;
+    return this.#keys.isSame(known) ? DUPLICATE.yes : DUPLICATE.differs;
   }
 
   /** Hashes all fields of a produce request into a fingerprint, which tells a retry from another request with the same idempotency key. */

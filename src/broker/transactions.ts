@@ -6,7 +6,7 @@ import { decodeLatin1, decodeText, encodeText } from "../lib/bytes.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { CHUNK_COMMAND_BYTES } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import { type ProduceRequest, requestFor } from "../model/produce.ts";
+import { firstWrite, type ProduceRequest, requestFor } from "../model/produce.ts";
 import { MESSAGE_SETTLED_BYTES } from "../model/queue-codec.ts";
 import { packTraits } from "../model/record.ts";
 import type {
@@ -189,7 +189,7 @@ export class Transactions {
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
     }
     note(outcome);
-    replica.concerns.add(ack, waiter, 0, 0, 0, idempotencyKey === undefined ? -1 : 0);
+    replica.concerns.add(ack, waiter, 0, 0, 0, firstWrite(idempotencyKey));
     replica.writes.wantSubmit();
   }
 

@@ -7,16 +7,13 @@
 import { type Config, limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Ack } from "../model/produce.ts";
+import { type Ack, isRepeat, SYNCED } from "../model/produce.ts";
 import type { Admission, Alarms, Completions, TopicTraffic, WriteOwner } from "../serving/mod.ts";
 import { notConfirmed, WAITER_BITS } from "../serving/mod.ts";
 import type { ErrorReplies } from "./errors.ts";
 import { type ReplyMaker, singleReply } from "./reply/replies.ts";
 import { warningsMember } from "./reply/warnings.ts";
 import type { RouteStats } from "./stats.ts";
-
-/** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
-const SYNCED_LATER = 2;
 
 // The id of a waiting write consists of its table slot and a generation, which changes when an abandoned slot is reused.
 const SLOT_BITS = 17;
@@ -240,11 +237,11 @@ export class Waiters implements WriteOwner {
     const slot = slotOf(waiter);
     if (!this.#isOwed(slot, waiter)) return;
     const traffic = this.#traffic[slot];
-    if (traffic !== undefined && duplicate < 1 && this.#isStored[slot] !== true) {
+    if (traffic !== undefined && !isRepeat(duplicate) && this.#isStored[slot] !== true) {
       traffic.recordsIn += count;
       traffic.bytesIn += this.#reserved[slot] as number;
     }
-    if (synced === SYNCED_LATER) {
+    if (synced === SYNCED.later) {
       this.#isStored[slot] = true;
       this.#firstOffsets[slot] = firstOffset;
       this.#counts[slot] = count;
@@ -297,7 +294,7 @@ export class Waiters implements WriteOwner {
       this.#counts[slot] as number,
       this.#partitions[slot] as number,
       this.#raftIndexes[slot] as number,
-      0,
+      SYNCED.no,
       this.#duplicates[slot] as number,
       this.#more(slot),
     );

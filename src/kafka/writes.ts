@@ -4,12 +4,9 @@ import type { BrokerApi } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import type { Refusal } from "../model/errors.ts";
-import type { EncodedBatch } from "../model/produce.ts";
+import { type EncodedBatch, isRepeat, SYNCED } from "../model/produce.ts";
 import type { Completions, WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
-
-/** The value of `synced` for a write that is committed, and waits for more nodes than a majority. */
-const SYNCED_LATER = 2;
 
 /** A batch that waits for its outcome. */
 export interface WaitingWrite {
@@ -62,8 +59,8 @@ export class Writes implements WriteOwner {
   ): void {
     const write = this.#waiting[id];
     if (write) write.offset = firstOffset;
-    if (synced === SYNCED_LATER) return;
-    this.#end(id, CODE.none, duplicate < 1);
+    if (synced === SYNCED.later) return;
+    this.#end(id, CODE.none, !isRepeat(duplicate));
     this.#release(id);
   }
 

@@ -29,7 +29,7 @@ export interface BatchRequest {
 export interface BatchPlace {
   readonly partition: number;
   readonly offset: number;
-  /** 0: stored by this batch; 1: stored earlier under its idempotency key; 2: the same, with other content. */
+  /** A value of `DUPLICATE`; never `unchecked`. */
   readonly duplicate: number;
 }
 

@@ -104,6 +104,37 @@ export const requestFor = (
   isEncoded: false,
 });
 
+/** How far a write is synced: `no`, `yes` and `unknown` are `false`, `true` and `null` in the reply's `synced` field. */
+export const SYNCED = {
+  /** The request wrote no entry of its own: it was a repeat, changed nothing, or went to a rocket topic. */
+  unknown: -1,
+  /** Synced on fewer nodes than the request asks for, and no further report follows. */
+  no: 0,
+  yes: 1,
+  /** Committed, but not yet synced on as many nodes as the request asks for. A second report follows. */
+  later: 2,
+} as const;
+
+/** Whether a write repeats an earlier one. The results of a batch store these numbers in the log. */
+export const DUPLICATE = {
+  /** The request has no idempotency key. */
+  unchecked: -1,
+  no: 0,
+  yes: 1,
+  /** The idempotency key was used with other content. */
+  differs: 2,
+} as const;
+
+/** The `raftIndex` of a request that wrote no log entry of its own. */
+export const NO_ENTRY = 0;
+
+/** Whether a `DUPLICATE` value says that an earlier request stored the write. */
+export const isRepeat = (duplicate: number): boolean => duplicate > DUPLICATE.no;
+
+/** The `DUPLICATE` value of a write that is stored for the first time. */
+export const firstWrite = (idempotencyKey: Uint8Array | undefined): number =>
+  idempotencyKey === undefined ? DUPLICATE.unchecked : DUPLICATE.no;
+
 /** Receives the outcome of produce requests. It takes numbers only, so that the hot path creates no object. */
 export interface ProduceSink {
   /** When the disk write that holds the request's records was submitted, in milliseconds of the monotonic clock. */
@@ -111,11 +142,10 @@ export interface ProduceSink {
   /**
    * Reports that a produce request's records are stored, now or by an earlier request with the same idempotency key.
    * @param waiter The id that the caller passed with the request.
-   * @param raftIndex Index of the log entry that holds the records; 0 for duplicates.
-   * @param synced The reply's `synced` field: 1 true, 0 false, -1 null. 2: committed, but not yet synced on as many nodes
-   *   as the request asks for. The
-   *   outcome is known, and a second call follows when these nodes have synced.
-   * @param duplicate -1: no idempotency key was given; 0: first write; 1: duplicate; 2: the key was used with other content.
+   * @param firstOffset The offset of the first record; for a write to the key-value store, the key's version.
+   * @param raftIndex Index of the log entry that holds the records, or `NO_ENTRY`.
+   * @param synced A value of `SYNCED`.
+   * @param duplicate A value of `DUPLICATE`.
    */
   produced(
     waiter: number,

@@ -4,7 +4,7 @@ import { assert } from "../lib/assert.ts";
 import { partitionKey } from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
 import type { Refusal } from "../model/errors.ts";
-import type { Ack, ProduceSink, WriteConcern } from "../model/produce.ts";
+import { type Ack, type ProduceSink, SYNCED, type WriteConcern } from "../model/produce.ts";
 import type { ReplicaTuning } from "./tuning.ts";
 
 /** The parts of a node's Raft state that waiting produce requests read. */
@@ -13,9 +13,6 @@ interface ConsensusView {
   readonly membership: Membership;
   readonly raft: { readonly lastIndex: number };
 }
-
-/** Whether a write is synced on as many nodes as its write concern requires. See `ProduceSink.produced`. */
-const SYNCED = { no: 0, yes: 1, later: 2 } as const;
 
 /** Writes that need more voters than a majority. They wait until they are applied, then until enough voters have synced them. */
 class WideWaiters {

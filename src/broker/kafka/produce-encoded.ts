@@ -3,7 +3,14 @@
 
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
-import { type EncodedBatch, emptyRequest, type ProduceRequest } from "../../model/produce.ts";
+import {
+  DUPLICATE,
+  type EncodedBatch,
+  emptyRequest,
+  NO_ENTRY,
+  type ProduceRequest,
+  SYNCED,
+} from "../../model/produce.ts";
 import { EPOCH_MAX, SEQUENCE_MAX } from "../../model/producer-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { noSuchPartition, type Topic } from "../../topics/mod.ts";
@@ -65,7 +72,7 @@ export class EncodedProducer {
     if (isIdempotent) this.#sequences.advance(batch, firstOffset);
     batch.appendMs = batcher.timestampMs;
     // Offsets that only the leader has can be given out again, so the answer waits for a majority at least.
-    const duplicate = isIdempotent ? 0 : -1;
+    const duplicate = isIdempotent ? DUPLICATE.no : DUPLICATE.unchecked;
     concerns.add(concerns.committedAck, waiter, firstOffset, count, partition, duplicate);
     writes.wantSubmit();
     return undefined;
@@ -75,7 +82,16 @@ export class EncodedProducer {
   #repeat(waiter: number, { count, partition }: EncodedBatch): void {
     const { callbacks, sink } = this.#replica;
     const { pendingIndex, repeatedOffset } = this.#sequences;
-    const answer = (): void => sink.produced(waiter, repeatedOffset, count, partition, 0, -1, 1);
+    const answer = (): void =>
+      sink.produced(
+        waiter,
+        repeatedOffset,
+        count,
+        partition,
+        NO_ENTRY,
+        SYNCED.unknown,
+        DUPLICATE.yes,
+      );
     if (pendingIndex === 0) queueMicrotask(answer);
     else callbacks.add(pendingIndex, answer, (refusal) => sink.refused(waiter, refusal));
   }

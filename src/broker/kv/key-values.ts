@@ -14,6 +14,7 @@ import {
   putKvDeleted,
   putKvPut,
 } from "../../model/kv-codec.ts";
+import { DUPLICATE, firstWrite, NO_ENTRY, SYNCED } from "../../model/produce.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import {
   Idempotency,
@@ -164,7 +165,7 @@ export class KeyValues {
       const done = { partition: 0, count, firstOffset: cas, detail };
       this.#keys.remember(scope, named?.key ?? idempotencyKey, done);
     }
-    const duplicate = idempotencyKey === undefined ? -1 : 0;
+    const duplicate = firstWrite(idempotencyKey);
     replica.concerns.add(request.ack, waiter, cas, count, 0, duplicate);
     replica.writes.wantSubmit();
     return undefined;
@@ -234,7 +235,7 @@ export class KeyValues {
     batcher.addCommand((writer) => putKvPut(writer, change, deadlineMs, value));
     const after = { cas: current, isLive: true, deadlineMs, bytes: key.length + value.length };
     this.#pending.set(name, { ...after, counter: counterIn(value) }, replica.writes.openIndex);
-    replica.concerns.add(request.ack, waiter, current, 1, 0, -1);
+    replica.concerns.add(request.ack, waiter, current, 1, 0, DUPLICATE.unchecked);
     replica.writes.wantSubmit();
     return undefined;
   }
@@ -243,7 +244,7 @@ export class KeyValues {
   #nothingThere(waiter: number): void {
     const { sink } = this.#replica;
     this.#replica.confirm(
-      () => sink.produced(waiter, 0, 0, 0, 0, -1, -1),
+      () => sink.produced(waiter, 0, 0, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked),
       (reason) => sink.refused(waiter, reason),
     );
   }

@@ -5,7 +5,7 @@
 import { partitionKey } from "../../log/mod.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import type { ProduceRequest } from "../../model/produce.ts";
+import { DUPLICATE, NO_ENTRY, type ProduceRequest, SYNCED } from "../../model/produce.ts";
 import type { RecordSlice } from "../../model/record.ts";
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { NO_ROCKET_KEY, type RetentionRule, type Topic } from "../../topics/mod.ts";
@@ -135,7 +135,15 @@ export class RocketTopics {
       this.#refuseExpected(waiter, request.expectedOffset, records.nextOffset);
       return;
     }
-    sink.produced(waiter, this.#store(lane, request), request.count, partition, 0, -1, -1);
+    sink.produced(
+      waiter,
+      this.#store(lane, request),
+      request.count,
+      partition,
+      NO_ENTRY,
+      SYNCED.unknown,
+      DUPLICATE.unchecked,
+    );
   }
 
   #store(lane: Lane, request: ProduceRequest): number {

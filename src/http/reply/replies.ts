@@ -2,6 +2,7 @@
 
 import { decodeText } from "../../lib/bytes.ts";
 import type { BatchResult } from "../../model/batch.ts";
+import { DUPLICATE, isRepeat, NO_ENTRY, SYNCED } from "../../model/produce.ts";
 import type { Transaction, TransactionOutcome } from "../../model/transaction.ts";
 
 /** The headers of a JSON reply. Sharing one object is faster than creating one per reply. */
@@ -84,7 +85,7 @@ export type ReplyMaker = (
 ) => Response;
 
 const confirmedOf = (synced: number): string =>
-  synced === 1 ? "true" : synced === 0 ? "false" : "null";
+  synced === SYNCED.yes ? "true" : synced === SYNCED.no ? "false" : "null";
 
 /** Builds the reply to a produce request, with its fields in the documented order. @param place The JSON fields that identify the records. */
 function writeReply(
@@ -94,18 +95,18 @@ function writeReply(
   duplicate: number,
   more: string,
 ): Response {
-  if (duplicate > 0) {
-    const differs = duplicate === 2 ? `,"differs":true` : "";
+  if (isRepeat(duplicate)) {
+    const differs = duplicate === DUPLICATE.differs ? `,"differs":true` : "";
     return new Response(
       `{"ok":true,${place},"sealed":true,"synced":null,"duplicate":true${differs}${more}}\n`,
       JSON_HEADERS,
     );
   }
   const fate =
-    raftIndex === 0
+    raftIndex === NO_ENTRY
       ? `"batch_id":0,"sealed":false,"durable":false,"mode":"rocket"`
       : `"batch_id":${raftIndex},"sealed":true,"durable":true,"mode":"sealed"`;
-  const first = duplicate === 0 ? `,"duplicate":false` : "";
+  const first = duplicate === DUPLICATE.no ? `,"duplicate":false` : "";
   return new Response(
     `{"ok":true,${place},${fate},"synced":${confirmedOf(synced)}${first}${more}}\n`,
     JSON_HEADERS,
@@ -180,8 +181,9 @@ function keyReply(
   duplicate: number,
   more: string,
 ): Response {
-  const again = duplicate === -1 ? "" : `,"duplicate":${duplicate === 1}`;
-  const batch = raftIndex === 0 ? "" : `,"batch_id":${raftIndex}`;
+  const again =
+    duplicate === DUPLICATE.unchecked ? "" : `,"duplicate":${duplicate === DUPLICATE.yes}`;
+  const batch = raftIndex === NO_ENTRY ? "" : `,"batch_id":${raftIndex}`;
   return new Response(
     `{"ok":true,${what},"sealed":true,"durable":true,"mode":"sealed","synced":${confirmedOf(synced)}${batch}${again}${more}}\n`,
     JSON_HEADERS,
@@ -216,7 +218,7 @@ export const keyDeletedReply: ReplyMaker = (
   more,
 ) => {
   if (count > 0) return keyReply(`"deleted":true`, raftIndex, synced, duplicate, more);
-  const again = duplicate === 1 ? `,"duplicate":true` : "";
+  const again = duplicate === DUPLICATE.yes ? `,"duplicate":true` : "";
   return new Response(`{"ok":true,"deleted":false${again}${more}}\n`, JSON_HEADERS);
 };
 
@@ -228,7 +230,7 @@ export function keysDeletedReply(
   more: string,
 ): Response {
   const deleted = cas.filter((now) => now > 0).length;
-  const batch = raftIndex === 0 ? "" : `,"batch_id":${raftIndex}`;
+  const batch = raftIndex === NO_ENTRY ? "" : `,"batch_id":${raftIndex}`;
   return new Response(
     `{"ok":true,"deleted":${deleted},"truncated":${isTruncated},"synced":${confirmedOf(synced)}${batch}${more}}\n`,
     JSON_HEADERS,

@@ -4,6 +4,7 @@ import { succeed } from "../../lib/result.ts";
 import type { BatchResult } from "../../model/batch.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
+import { DUPLICATE, isRepeat } from "../../model/produce.ts";
 import {
   type Grant,
   type TopicTraffic,
@@ -140,11 +141,11 @@ function newReply(
       noted = results;
     },
     maker: (_first, count, _partition, _index, synced, duplicate, more) => {
-      if (duplicate < 1 && count > 0) {
+      if (!isRepeat(duplicate) && count > 0) {
         traffic.recordsIn += count;
         traffic.bytesIn += bodyBytes;
       }
-      const reply = resultsReply(noted, synced, duplicate === 1, more);
+      const reply = resultsReply(noted, synced, duplicate === DUPLICATE.yes, more);
       // The slot keeps this function until its next request.
       noted = [];
       return reply;

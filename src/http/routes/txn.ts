@@ -8,7 +8,7 @@ import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { headerBytes, parseHeaderList, textHeader } from "../../model/header-list.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
-import type { PlainRecord } from "../../model/produce.ts";
+import { DUPLICATE, type PlainRecord } from "../../model/produce.ts";
 import type {
   Expectation,
   Transaction,
@@ -115,14 +115,14 @@ class Transactor implements WriteHandler {
     ]);
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
-      if (duplicate !== 1) {
+      if (duplicate !== DUPLICATE.yes) {
         for (const { topic, value } of transaction.produce) {
           const traffic = this.#services.traffic.of(broker.topic(topic)?.id ?? 0);
           traffic.recordsIn += 1;
           traffic.bytesIn += value.length;
         }
       }
-      return transactionReply(transaction, outcome, synced, duplicate === 1, timed);
+      return transactionReply(transaction, outcome, synced, duplicate === DUPLICATE.yes, timed);
     };
     waiters.mark(slot, maker, timing);
     waiters.extend(slot, timeoutOf(timeoutMs, config));

@@ -6,7 +6,7 @@ import { FatalError } from "../../lib/fatal.ts";
 import { QueueReader, QueueWriter, queueMemory, type TakeFrame } from "../../lib/shared-queue.ts";
 import type { Refusal } from "../../model/errors.ts";
 import type { KvWrite } from "../../model/kv.ts";
-import { emptyRequest, type ProduceRequest } from "../../model/produce.ts";
+import { emptyRequest, isRepeat, type ProduceRequest, SYNCED } from "../../model/produce.ts";
 import type { TopicTraffic, WriteOwner } from "../../serving/mod.ts";
 import { whyNotCreated } from "../../serving/mod.ts";
 import type { Listening, Place } from "../listen.ts";
@@ -28,8 +28,6 @@ import type { FromHttpThread, ToHttpThread } from "./thread-messages.ts";
 const QUEUE_BYTES = 1 << 20;
 /** Maximum number of frames read from an HTTP thread at once, so that the main thread's log work waits about a millisecond at most. */
 const FRAMES_PER_PASS = 512;
-/** The `synced` value of a write that is committed, but not yet synced on as many nodes as requested. */
-const SYNCED_LATER = 2;
 
 /** One HTTP thread, as the main thread sees it. */
 export class ThreadLink implements WriteOwner {
@@ -179,11 +177,11 @@ export class ThreadLink implements WriteOwner {
     const slot = slotOf(waiter);
     const traffic = this.#traffic[slot];
     if (traffic === undefined) return;
-    if (duplicate < 1) {
+    if (!isRepeat(duplicate)) {
       traffic.recordsIn += count;
       traffic.bytesIn += this.#bytes[slot] as number;
     }
-    if (synced === SYNCED_LATER) this.#traffic[slot] = undefined;
+    if (synced === SYNCED.later) this.#traffic[slot] = undefined;
   }
 
   #onMessage(message: FromHttpThread): void {

@@ -44,7 +44,7 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
         else voice.progress(`${stored} records stored`);
       };
       try {
-        for await (const lines of inputLines(process.stdin))
+        for await (const lines of inputLines(process.stdin, (warning) => voice.complain(warning)))
           for (const request of requestsOf(lines)) await storeUpToTooLong(request, store);
       } catch (cause) {
         if (!(cause instanceof BadInput)) throw cause;

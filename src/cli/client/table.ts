@@ -84,7 +84,7 @@ export const CLIENT_COMMANDS = {
   produce: {
     summary: "Write records to a topic: one per line of standard input.",
     details:
-      "A topic that does not exist is created. The records of one partition keep their order. The command repeats a request without a reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16, or pretty-printed JSON; for CSV and JSON arrays use `ayder import`.",
+      "A topic that does not exist is created. The records of one partition keep their order. The command repeats a request without a reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16, or pretty-printed JSON; an array on several lines gives a record per item. For CSV and large arrays use `ayder import`.",
     arguments: [TOPIC],
     options: {
       key: { summary: "The key of all records.", value: "KEY" },

@@ -1,28 +1,41 @@
 // Reads the input of `ayder produce` as the lines of the clean file. A line need not be UTF-8, so the texts here have one
 // character per byte (Latin-1).
 
+import {
+  asJsonLines,
+  firstLine,
+  lineFeedsBetween,
+  looksPretty,
+  mayNeedJoining,
+} from "../../lib/saved-json.ts";
 import { BadInput } from "./bad-input.ts";
-import { compact, isJsonStart, JsonSplitter, type Located, parseValue } from "./json-values.ts";
+import type { Located } from "./json-values.ts";
 import { decoded, openText, type Pieces, withPlainEnds } from "./text-stream.ts";
 
 /** No node stores a longer record. */
 const LINE_BYTES_MAX = 67_108_864;
-/** The form of the input is decided after at most this many bytes. */
+/** The first line is judged after at most this many bytes. */
 const HEAD_BYTES_MAX = 1_048_576;
+/** JSON is read in parts like the bodies of `produce-ndjson`: of this size, or what a slow pipe gives in this time. */
+const PART_BYTES = 16_777_216;
+const PART_MS = 500;
 
 type Texts = AsyncIterable<string>;
 
 /** Yields the lines that are not blank, as soon as they have arrived. JSON in another layout becomes one line per value. */
-export async function* inputLines(input: Pieces): AsyncGenerator<readonly Located[]> {
-  const [first, texts] = await headOf(bytesOf(input), (head) => head.includes("\n"));
-  const hasReturnEnds = !first.includes("\n") && first.includes("\r");
-  const [head, all] = await headOf(
-    hasReturnEnds ? withPlainEnds(texts) : texts,
-    (text) => formOf(text.slice(0, text.lastIndexOf("\n") + 1)) !== "open",
+export async function* inputLines(
+  input: Pieces,
+  warn: (warning: string) => void,
+): AsyncGenerator<readonly Located[]> {
+  const [start, texts] = await headOf(bytesOf(input), (head) => head.includes("\n"));
+  const hasReturnEnds = !start.includes("\n") && start.includes("\r");
+  const [head, all] = await headOf(hasReturnEnds ? withPlainEnds(texts) : texts, (text) =>
+    text.trimStart().includes("\n"),
   );
-  const form = formOf(head);
-  const isJson = form === "json" || (form === "open" && head.length >= HEAD_BYTES_MAX);
-  yield* isJson ? valuesOf(all) : linesOf(all);
+  const line = firstLine(Buffer.from(head, "latin1"));
+  yield* mayNeedJoining(line)
+    ? valuesOf(all, looksPretty(line) ? warn : undefined)
+    : linesOf(all, 1);
 }
 
 async function* bytesOf(input: Pieces): Texts {
@@ -44,55 +57,79 @@ async function headOf(
     if (next.done) break;
     head += next.value;
   }
-  async function* whole(): Texts {
-    yield head;
-    yield* { [Symbol.asyncIterator]: () => rest };
-  }
-  return [head, whole()];
+  return [head, joined(head, rest)];
 }
 
-/** `json`: the input starts with a value of several lines, or with several values in one line. `open`: too early to say. */
-function formOf(head: string): "lines" | "json" | "open" {
-  const splitter = new JsonSplitter(LINE_BYTES_MAX, false);
-  try {
-    let first: Located | undefined;
-    for (const value of splitter.take(head)) {
-      parseValue(value);
-      if (first === undefined && value.text.includes("\n")) return "json";
-      if (first !== undefined) return value.line === first.line ? "json" : "lines";
-      first = value;
-      // Log lines like `[1] [2] started` are no sequence of values.
-      if (!/^[ \t]*\{/.test(head.slice(head.indexOf(value.text) + value.text.length)))
-        return "lines";
+async function* joined(head: string, rest: AsyncIterator<string>): Texts {
+  yield head;
+  yield* { [Symbol.asyncIterator]: () => rest };
+}
+
+/** Joins the pieces of a stream to parts, and tells which one is the last. */
+async function* partsOf(texts: Texts): AsyncGenerator<{ text: string; isLast: boolean }> {
+  const pieces = texts[Symbol.asyncIterator]();
+  let next = pieces.next();
+  for (let isLast = false; !isLast; ) {
+    let text = "";
+    let piece: IteratorResult<string> | undefined = await next;
+    const late = Promise.withResolvers<undefined>();
+    const timer = setTimeout(late.resolve, PART_MS).unref();
+    while (piece !== undefined && !piece.done) {
+      text += piece.value;
+      next = pieces.next();
+      // The read ahead may fail while the caller stores a part. The next `await` reports that.
+      next.catch(() => undefined);
+      piece = text.length < PART_BYTES ? await Promise.race([next, late.promise]) : undefined;
     }
-    return first === undefined && isJsonStart(splitter.unfinished) ? "open" : "lines";
-  } catch (error) {
-    if (error instanceof BadInput) return "lines";
-    throw error;
+    clearTimeout(timer);
+    isLast = piece !== undefined;
+    yield { text, isLast };
   }
 }
 
-async function* valuesOf(texts: Texts): AsyncGenerator<readonly Located[]> {
-  const splitter = new JsonSplitter(LINE_BYTES_MAX, false);
-  for await (const piece of texts) {
-    const values: Located[] = [];
-    try {
-      for (const value of splitter.take(piece)) {
-        parseValue(value);
-        values.push(value.text.includes("\n") ? { ...value, text: compact(value.text) } : value);
-      }
-    } finally {
-      // The values before a bad one are stored, wherever the pieces were cut.
-      yield values;
+/** Yields a line for each JSON value. From the first part that is not JSON on, it yields the lines as they are. */
+async function* valuesOf(
+  texts: Texts,
+  warn: ((warning: string) => void) | undefined,
+): AsyncGenerator<readonly Located[]> {
+  const parts = partsOf(texts);
+  let [rest, line, isFirst] = ["", 1, true];
+  for await (const { text, isLast } of parts) {
+    rest += text;
+    const part = Buffer.from(rest, "latin1");
+    const starts: number[] = [];
+    const json = asJsonLines(part, { isFirst, isLast, found: (at) => starts.push(at) });
+    if (!json.ok) {
+      const bad = line + lineFeedsBetween(part, 0, json.at);
+      warn?.(
+        `The input looks like pretty-printed JSON, but is not valid in line ${bad}, so each line from line ${line} on is stored as a record`,
+      );
+      return yield* linesOf(joined(rest, textsOf(parts)), line);
     }
+    const values = json.lines.toString("latin1").split("\n");
+    yield starts.map((at, i) => {
+      line += lineFeedsBetween(part, starts[i - 1] ?? 0, at);
+      return { text: values[i] ?? "", line };
+    });
+    line += lineFeedsBetween(part, starts.at(-1) ?? 0, json.usedBytes);
+    rest = rest.slice(json.usedBytes);
+    isFirst &&= json.usedBytes === 0;
+    if (rest.length > LINE_BYTES_MAX)
+      throw new BadInput(
+        `starts a value of more than ${LINE_BYTES_MAX} bytes: for a large array, use ayder import`,
+        line,
+      );
   }
-  splitter.end();
+}
+
+async function* textsOf(parts: AsyncIterable<{ text: string }>): AsyncGenerator<string> {
+  for await (const { text } of parts) yield text;
 }
 
 const hasText = ({ text }: Located): boolean => /[^ \t\r]/.test(text);
 
-async function* linesOf(texts: Texts): AsyncGenerator<readonly Located[]> {
-  let [rest, line] = ["", 1];
+async function* linesOf(texts: Texts, firstNumber: number): AsyncGenerator<readonly Located[]> {
+  let [rest, line] = ["", firstNumber];
   for await (const piece of texts) {
     const parts = piece.split("\n");
     parts[0] = rest + parts[0];

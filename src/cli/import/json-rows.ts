@@ -47,7 +47,7 @@ export async function jsonRows(
 }
 
 async function* valuesOf(source: Source): AsyncGenerator<readonly Located[]> {
-  const splitter = new JsonSplitter(ROW_CHARS_MAX, true);
+  const splitter = new JsonSplitter(ROW_CHARS_MAX);
   for await (const piece of source.read()) {
     const values: Located[] = [];
     try {

@@ -1,4 +1,4 @@
-// Splits a stream of text into its JSON objects and arrays, however they are spread over lines.
+// Splits a stream of text into its JSON objects, alone or in outermost arrays, however they are spread over lines.
 // The values stay text, so that their numbers keep all digits.
 
 import { jsonErrorAt } from "../../lib/json.ts";
@@ -19,7 +19,6 @@ const BYTE_ORDER_MARK = 0xfe_ff;
 /** Finds where values end. It only matches brackets: `parseValue` checks a value. */
 export class JsonSplitter {
   readonly #charsMax: number;
-  readonly #opensLists: boolean;
   #line = 1;
   /** The part of the unfinished value that earlier pieces had. */
   #begun = "";
@@ -29,15 +28,8 @@ export class JsonSplitter {
   #isEscaped = false;
   #isInList = false;
 
-  /** @param opensLists Whether the values are objects, alone or as the items of outermost arrays. */
-  constructor(charsMax: number, opensLists: boolean) {
+  constructor(charsMax: number) {
     this.#charsMax = charsMax;
-    this.#opensLists = opensLists;
-  }
-
-  /** The text of the value that has begun and not ended. */
-  get unfinished(): string {
-    return this.#begun;
   }
 
   /** Yields the values that end in the next piece. Throws `BadInput`. */
@@ -70,16 +62,18 @@ export class JsonSplitter {
       const code = piece.charCodeAt(at);
       if (code === LINE_FEED) this.#line += 1;
       if (code <= SPACE || code === BYTE_ORDER_MARK) continue;
-      if (this.#opensLists && code === COMMA) continue;
-      if (this.#opensLists && code === (this.#isInList ? CLOSE_LIST : OPEN_LIST)) {
+      if (code === COMMA) continue;
+      if (code === (this.#isInList ? CLOSE_LIST : OPEN_LIST)) {
         this.#isInList = !this.#isInList;
         continue;
       }
       this.#begunLine = this.#line;
-      if (code === OPEN_OBJECT || (code === OPEN_LIST && !this.#opensLists)) return at;
+      if (code === OPEN_OBJECT) return at;
       const found = shown(piece.slice(at).split("\n", 1).join());
-      const cure = this.#opensLists ? ": ayder produce stores any lines" : "";
-      throw new BadInput(`has ${found} instead of a JSON object${cure}`, this.#line);
+      throw new BadInput(
+        `has ${found} instead of a JSON object: ayder produce stores any lines`,
+        this.#line,
+      );
     }
     return piece.length;
   }
@@ -99,7 +93,7 @@ export class JsonSplitter {
 }
 
 /** Whether more text could make a JSON value of this one. Its last token may be cut, so an error there does not count. */
-export function isJsonStart(text: string): boolean {
+function isJsonStart(text: string): boolean {
   const at = jsonErrorAt(text);
   return at === undefined || !text.includes("\n", at);
 }

@@ -3,6 +3,7 @@
 
 import { limits } from "../../config/mod.ts";
 import { decodeLatin1, decodeText, sameBytes } from "../../lib/bytes.ts";
+import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../lib/json-scanner.ts";
 import { nearOf } from "../../lib/nearest.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { timeInText } from "../../lib/time-text.ts";
@@ -20,7 +21,6 @@ import {
   listedRecord,
 } from "../record-headers.ts";
 import { bodyAsUtf8 } from "../schemas/body-text.ts";
-import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "./json-scanner.ts";
 
 /** The records of a batch. */
 export interface BatchRead {

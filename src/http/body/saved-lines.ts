@@ -2,17 +2,21 @@
 // body costs one check for UTF-8 and a look at its first line.
 
 import { isUtf8 } from "node:buffer";
+import { OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../lib/json-scanner.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
+import {
+  asJsonLines,
+  firstLine,
+  isOneArray,
+  lineFeedsBetween,
+  looksPretty,
+  mayNeedJoining,
+  trimmed,
+} from "../../lib/saved-json.ts";
 import { asUtf8, startOf, whyNotUtf8 } from "../../lib/user-text.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { asJsonLines, isOneArray } from "./json-sequence.ts";
 
-const [NEWLINE, RETURN, SPACE, DASH, OPEN_LIST, OPEN_OBJECT] = Buffer.from(
-  "\n\r -[{",
-) as unknown as [number, number, number, number, number, number];
-const QUOTE = 34;
-/** `]` and `}` follow their opening brackets at this distance in ASCII. */
-const TO_CLOSE = 2;
+const [NEWLINE, RETURN, DASH] = [10, 13, 45];
 /** How much of a body is searched for the header of a table. */
 const TABLE_HEAD_BYTES = 1024;
 const NAME = String.raw`(?:"[^"\n]+"|[\p{L}_][^,;\t"{}\n]{0,63})`;
@@ -23,7 +27,6 @@ const TABLE = new RegExp(
   "u",
 );
 const SEPARATORS = [...Buffer.from(",;\t")];
-const GLUED = [Buffer.from("}{"), Buffer.from("} {")];
 
 /** A body with one record per line, in UTF-8 if it is text. */
 export interface CleanLines {
@@ -54,23 +57,21 @@ export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLin
   if (!body.includes(NEWLINE) && body.includes(RETURN))
     for (let at = 0; at < length; at++) if (body[at] === RETURN) body[at] = NEWLINE;
 
-  let start = 0;
-  while (start < length && (body[start] as number) <= SPACE) start += 1;
-  const newline = body.indexOf(NEWLINE, start);
-  const line = trimmed(body.subarray(start, newline < 0 ? length : newline));
+  const line = firstLine(body);
+  const start = line.byteOffset - byteOffset;
   if (line[0] !== OPEN_OBJECT && line[0] !== OPEN_LIST) {
+    const newline = body.indexOf(NEWLINE, start);
     const head = body.subarray(start, start + TABLE_HEAD_BYTES);
     const isTable = SEPARATORS.some((byte) => head.includes(byte)) && TABLE.test(head.toString());
     if (isTable || headers.get("content-type")?.startsWith("text/csv")) warnings.push(A_TABLE);
     else if (line[0] !== QUOTE && body[newline + 1] === OPEN_OBJECT && body[newline + 2] === QUOTE)
       warnings.push(A_TITLE);
-  } else if (mayNotBeOneValue(line)) {
-    const lines = asJsonLines(trimmed(body));
-    if (lines.ok) return succeed({ body: lines.value, warnings });
-    if (line.length === 1) warnings.push(brokenJson(lines.error));
-  } else if (line[0] === OPEN_LIST && trimmed(body).length === start + line.length) {
-    if (isOneArray(line)) warnings.push(ONE_ARRAY);
-  }
+  } else if (mayNeedJoining(line)) {
+    const json = asJsonLines(body);
+    if (json.ok) return succeed({ body: json.lines, warnings });
+    if (looksPretty(line)) warnings.push(brokenJson(1 + lineFeedsBetween(body, 0, json.at)));
+  } else if (trimmed(body).length === start + line.length && isOneArray(line))
+    warnings.push(ONE_ARRAY);
   return succeed({ body, warnings });
 }
 
@@ -87,16 +88,3 @@ function withoutEncoding(bytes: Uint8Array): Result<Uint8Array, Refusal> {
     ? succeed(bytes)
     : fail(refuse("invalid_parameter", `Request body ${utf8.error}`, { parameter: "body" }));
 }
-
-/** Without white space and control characters at the end, such as the Ctrl-Z of DOS. */
-function trimmed(bytes: Buffer): Buffer {
-  let end = bytes.length;
-  while (end > 0 && (bytes[end - 1] as number) <= SPACE) end -= 1;
-  return end === bytes.length ? bytes : bytes.subarray(0, end);
-}
-
-/** Whether a line that opens an object or array may be part of a value, or several values. An empty one says nothing about the next. */
-const mayNotBeOneValue = (line: Buffer): boolean =>
-  line.length <= 2 ||
-  line.at(-1) !== (line[0] as number) + TO_CLOSE ||
-  (line[0] === OPEN_OBJECT && GLUED.some((glue) => line.includes(glue)));

@@ -6,6 +6,8 @@ import { cellsOf } from "../../../src/cli/import/csv-cells.ts";
 import { inputLines } from "../../../src/cli/import/input-lines.ts";
 import { compact, JsonSplitter } from "../../../src/cli/import/json-values.ts";
 import { checkUtf8, withPlainEnds } from "../../../src/cli/import/text-stream.ts";
+import { cleanLines } from "../../../src/http/body/saved-lines.ts";
+import { asJsonLines } from "../../../src/lib/saved-json.ts";
 
 const size = fc.integer({ min: 1, max: 40 });
 const text = fc.string({ unit: fc.constantFrom(...'ab ,;"\\\n{}[]é€'), maxLength: 8 });
@@ -25,7 +27,7 @@ async function* bytePieces(whole: Uint8Array, length: number) {
 }
 
 const linesOf = async (bytes: Uint8Array, length: number): Promise<string[]> =>
-  (await Array.fromAsync(inputLines(bytePieces(bytes, length))))
+  (await Array.fromAsync(inputLines(bytePieces(bytes, length), () => undefined)))
     .flat()
     .map((line) => Buffer.from(line.text, "latin1").toString().replace(/\r$/, ""));
 
@@ -56,7 +58,7 @@ test("CSV cells and their lines survive any cut and line end", async () => {
 test("the items of a JSON array survive any cut and indentation", async () => {
   await fc.assert(
     fc.asyncProperty(objects, size, fc.nat(2), async (rows, length, indent) => {
-      const splitter = new JsonSplitter(1e6, true);
+      const splitter = new JsonSplitter(1e6);
       const pieces = await Array.fromAsync(textPieces(JSON.stringify(rows, null, indent), length));
       const read = pieces.flatMap((piece) => [...splitter.take(piece)]);
       splitter.end();
@@ -103,6 +105,69 @@ test.each<string[]>([
 ])("produce keeps plain lines like %j", async (...lines) => {
   for (const length of [1, 100])
     expect(await linesOf(Buffer.from(`${lines.join("\n")}\n`), length)).toEqual(lines);
+});
+
+const TOKENS = [
+  ..."{}[],\n\n\n ",
+  '{"a":1}',
+  '{\n"a": [1,\n2]\n}',
+  "[\n1,\n{}\n]",
+  '{"a":',
+  "1",
+  "up",
+];
+
+test("produce reads any input as produce-ndjson does", async () => {
+  const inputs = fc.array(fc.constantFrom(...TOKENS), { maxLength: 6 }).map((all) => all.join(""));
+  const examples: [string, number][] = [
+    ['[\n  {"a":1},\n  {"a":2}\n]\n', 3],
+    ['{\n  "port": 1\n}\nstarted\nready\n', 3],
+  ];
+  await fc.assert(
+    fc.asyncProperty(inputs, size, async (input, length) => {
+      const clean = cleanLines(Buffer.from(input), new Headers());
+      const lines = clean.ok ? Buffer.from(clean.value.body).toString().split("\n") : [];
+      expect(await linesOf(Buffer.from(input), length)).toEqual(
+        lines.filter((line) => line.trim() !== ""),
+      );
+    }),
+    { numRuns: 2000, examples },
+  );
+});
+
+test("JSON in two parts gives the lines of the whole, wherever it is cut", () => {
+  for (const whole of [
+    '[\n1,\n{"a":true}\n]\n',
+    "[\n1\n]\n[2]\n",
+    '{\n"a":"b \\n"}\n,{"c": -1.5e3}{}',
+  ])
+    for (let cut = 0; cut <= whole.length; cut++) {
+      const first = asJsonLines(Buffer.from(whole.slice(0, cut)), { isFirst: true, isLast: false });
+      if (!first.ok) throw new Error(`Refused at ${cut}`);
+      const rest = Buffer.from(whole.slice(first.usedBytes));
+      const second = asJsonLines(rest, { isFirst: first.usedBytes === 0, isLast: true });
+      const all = asJsonLines(Buffer.from(whole));
+      expect(second.ok && `${first.lines}${second.lines}`).toBe(all.ok ? `${all.lines}` : "");
+    }
+});
+
+test("produce passes on a value of an open pipe, and keeps the plain lines that follow it", async () => {
+  const stored = Promise.withResolvers<void>();
+  async function* pipe() {
+    yield Buffer.from('{\n  "port": 1\n}\n');
+    await stored.promise;
+    yield Buffer.from("started\n");
+  }
+  const [read, warnings]: [unknown[], string[]] = [[], []];
+  for await (const lines of inputLines(pipe(), (warning) => warnings.push(warning))) {
+    read.push(...lines);
+    if (read.length > 0) stored.resolve();
+  }
+  expect(read).toEqual([
+    { text: '{"port":1}', line: 1 },
+    { text: "started", line: 4 },
+  ]);
+  expect(warnings).toEqual([expect.stringContaining("not valid in line 4")]);
 });
 
 test("a cut inside a character is no error of the encoding", async () => {

@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { readBatch } from "../../../src/http/body/batch-reader.ts";
-import { JsonScanner } from "../../../src/http/body/json-scanner.ts";
 import { encodeText } from "../../../src/lib/bytes.ts";
+import { JsonScanner } from "../../../src/lib/json-scanner.ts";
 import { DELAY_HEADER } from "../../../src/model/queue.ts";
 import { encodeHeaders, traitsOf } from "../../../src/model/record.ts";
 

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { asJsonLines } from "../../../src/http/body/json-sequence.ts";
+import { asJsonLines } from "../../../src/lib/saved-json.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 
@@ -91,6 +91,11 @@ test.each<[string | Uint8Array, object, RegExp]>([
   expect(await stored(body, headers)).toEqual({ values: [], said: expect.stringMatching(message) });
 });
 
+test("pretty-printed JSON keeps leading zeros and unknown escapes", async () => {
+  const { values } = await stored('{\n  "zip": 01234,\n  "path": "C:\\dir"\n}\n');
+  expect(values).toEqual(['{"zip":01234,"path":"C:\\dir"}']);
+});
+
 describe("the lines of pretty-printed JSON", () => {
   test("are its compact values", () => {
     const object = fc.dictionary(fc.string(), fc.jsonValue(), { minKeys: 1 });
@@ -107,7 +112,7 @@ describe("the lines of pretty-printed JSON", () => {
             JSON.stringify(values, undefined, indent),
           ]) {
             const lines = asJsonLines(Buffer.from(pretty));
-            expect(lines.ok && lines.value.toString().trimEnd()).toBe(compact);
+            expect(lines.ok && lines.lines.toString().trimEnd()).toBe(compact);
           }
         },
       ),
@@ -119,7 +124,7 @@ describe("the lines of pretty-printed JSON", () => {
     fc.assert(
       fc.property(fc.array(token, { maxLength: 8 }), (tokens) => {
         const lines = asJsonLines(Buffer.from(tokens.join("")));
-        for (const line of lines.ok ? lines.value.toString().split("\n") : [])
+        for (const line of lines.ok ? lines.lines.toString().split("\n") : [])
           if (line !== "") expect(() => JSON.parse(line)).not.toThrow();
       }),
       { numRuns: 5000 },

@@ -1,17 +1,17 @@
 // Reads JSON from its bytes in one pass, and copies texts and values into an output buffer. It creates no strings and no
-// objects, so its time follows the number of bytes, and numbers keep their digits. It accepts exactly the grammar of RFC 8259.
+// objects, so its time follows the number of bytes, and numbers keep their digits. It accepts the grammar of RFC 8259.
 
-import { JSON_DEPTH_MAX } from "../../lib/json.ts";
+import { JSON_DEPTH_MAX } from "./json.ts";
 
 /** The bytes that structure JSON. */
 export const QUOTE = 34;
 export const OPEN_LIST = 91;
 export const OPEN_OBJECT = 123;
-const COMMA = 44;
+export const COMMA = 44;
+export const BACKSLASH = 92;
 const COLON = 58;
-const BACKSLASH = 92;
 /** `]` and `}` lie this far after `[` and `{`. */
-const TO_CLOSE = 2;
+export const TO_CLOSE = 2;
 const END = -1;
 
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
@@ -27,10 +27,17 @@ export class JsonScanner {
   length = 0;
   at = 0;
   readonly #bytes: Uint8Array;
+  readonly #isLenient: boolean;
 
-  constructor(bytes: Uint8Array) {
+  /** @param isLenient Whether `value` also copies leading zeros and unknown escapes, as people write them. */
+  constructor(
+    bytes: Uint8Array,
+    out: Uint8Array = new Uint8Array(bytes.length),
+    isLenient = false,
+  ) {
     this.#bytes = bytes;
-    this.out = new Uint8Array(bytes.length);
+    this.out = out;
+    this.#isLenient = isLenient;
   }
 
   /** Skips white space, and returns the next byte without passing it; -1 at the end. */
@@ -106,7 +113,13 @@ export class JsonScanner {
     this.out[this.length++] = QUOTE;
     for (this.#plain(); this.#bytes[this.at] !== QUOTE; this.#plain()) {
       const start = this.at;
-      this.#escape();
+      if (
+        this.#isLenient &&
+        this.#bytes[start] === BACKSLASH &&
+        (this.#bytes[start + 1] ?? 0) >= 32
+      )
+        this.at += 2;
+      else this.#escape();
       this.#copy(start);
     }
     this.at += 1;
@@ -166,7 +179,7 @@ export class JsonScanner {
       for (let i = 0; i < word.length; i++, this.at++) if (bytes[this.at] !== word[i]) this.#fail();
     } else {
       if (first === 45) this.at += 1;
-      if (bytes[this.at] === 48) this.at += 1;
+      if (bytes[this.at] === 48 && !this.#isLenient) this.at += 1;
       else this.#digits();
       if (bytes[this.at] === 46) {
         this.at += 1;

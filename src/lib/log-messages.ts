@@ -55,6 +55,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   joining_cluster: "Joining an existing cluster",
   kafka_connection_closed: "Closed the connection of a Kafka client",
   kafka_listening: "Listening for Kafka clients",
+  keys_over_budget:
+    "The node holds more keys than its own limits allow: as the leader it refuses new ones",
   leadership_offered: "Transferring leadership to another node",
   listening: "Listening for HTTP requests",
   log_clock_right: "The clock for record timestamps is close to the system clock again",

@@ -11,8 +11,9 @@ test("the page contains every event that needs an operator, every exit reason of
   const whyNot = await Bun.file("src/broker/readiness.ts").text();
   const readyReasons = [...whyNot.matchAll(/"([a-z_]+)"/g)].map(([, reason = ""]) => reason);
   expect(readyReasons.length).toBeGreaterThan(5);
-  // Only the command-line tools use these exit reasons. A node never does.
+  // Only the command-line tools and earlier releases use these exit reasons.
   const ofCommands = new Set([
+    "state_over_budget",
     "ok",
     "node_unavailable",
     "check_failed",

@@ -34,8 +34,9 @@ export class MemberHolds {
       if (!isLately && !transport.link(nodeId).isConnected) continue;
       const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
       const index = positions.indexOf(nodeId) + 1;
+      // Not `nextIndex`: a late rejection of entries lowers that, also during a transfer.
       if (progress?.state === "snapshot")
-        yield { holder: "transfer", nodeId, index: progress.nextIndex };
+        yield { holder: "transfer", nodeId, index: progress.pendingSnapshot + 1 };
       // A member that has just installed a copy reports its new position only after it has opened the files.
       else if (progress !== undefined && index < log.firstIndex)
         yield { holder: "follower", nodeId, index: progress.nextIndex };

@@ -55,7 +55,7 @@ import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 import { waitFor, waitForKeys, waitForTopic, wakeReaders } from "./waits.ts";
 
 /**
- * A topic as a request sees it. Do not keep it across an `await`: look it up again, because the topic may have been deleted.
+ * A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `HeldTopic`.
  */
 export type TopicView = Readonly<
   Pick<Topic, "id" | "name" | "partitions" | "mode"> & Partial<Pick<Topic, "isBeingDeleted">>

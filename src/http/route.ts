@@ -7,7 +7,13 @@ import { DamagedRecords, DiskFailure, LogReplaced } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { ColdFailure } from "../model/cold-reads.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import { type Grant, namespaceRefusal, refusalOf, topicRefusal } from "../serving/mod.ts";
+import {
+  type Grant,
+  namespaceRefusal,
+  Overtaken,
+  refusalOf,
+  topicRefusal,
+} from "../serving/mod.ts";
 import { readBody } from "./body/read-body.ts";
 import { afterBody } from "./body/read-on.ts";
 import { urlWarnings } from "./guards.ts";
@@ -168,6 +174,7 @@ export function failed(
   route: string,
   error: unknown,
 ): Refusal {
+  if (error instanceof Overtaken) return error.refusal;
   // Damaged records are not logged here: the code that detected the damage has logged it.
   if (error instanceof DamagedRecords) return damageRefusal(error);
   services.logger.error("request_failed", {
@@ -259,7 +266,9 @@ export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler
           : refused(settled.error, request, startedNs);
       if (!(answer instanceof Promise)) return end(answer);
       return answer.then(end, (error: unknown) =>
-        finish(fail(failed(services, name, error)), request, startedNs),
+        error instanceof Overtaken
+          ? end(fail(error.refusal))
+          : finish(fail(failed(services, name, error)), request, startedNs),
       );
     } catch (error) {
       return finish(fail(failed(services, name, error)), request, startedNs);

@@ -2,10 +2,10 @@
 
 import { limits } from "../config/mod.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
-import { ColdPartitions, type Held } from "../serving/mod.ts";
+import { ColdPartitions, type Held, type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
-import { CODE } from "./codes.ts";
+import { CODE, codeOf } from "./codes.ts";
 import { confirmLead, type Located, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
 import {
@@ -76,13 +76,18 @@ const FREE_SHARES = 8;
 /** About the bytes by which a record is larger in a batch than in the log. */
 const RECORD_GROWTH_BYTES = 4;
 
+/** A partition of a request that this node can read. */
+type Found = Wanted & { readonly topic: HeldTopic };
+
+const isFound = (one: Wanted): one is Found => one.error === CODE.none;
+
 const wantedOf = (call: Call, { topics }: Request): Wanted[] =>
   topics.flatMap(({ name, partitions }) =>
     partitions.map(({ index, offset, maxBytes }) => {
-      const { error, topicId, startOffset, nextOffset, bytes } = locate(call, name, index);
+      const { error, topic, startOffset, nextOffset, bytes } = locate(call, name, index);
       const isOutside = error === CODE.none && (offset < startOffset || offset > nextOffset);
       const code = isOutside ? CODE.offsetOutOfRange : error;
-      return { error: code, topicId, startOffset, nextOffset, bytes, index, offset, maxBytes };
+      return { error: code, topic, startOffset, nextOffset, bytes, index, offset, maxBytes };
     }),
   );
 
@@ -100,14 +105,14 @@ async function waitFor(call: Call, request: Request): Promise<Wanted[]> {
     const wanted = wantedOf(call, request);
     const leftMs = untilMs - performance.now();
     if (leftMs <= 0 || lifecycle.isStopping || call.signal.aborted) return wanted;
-    if (wanted.length === 0 || wanted.some(({ error }) => error !== CODE.none)) return wanted;
+    if (wanted.length === 0 || !wanted.every(isFound)) return wanted;
     if (wanted.reduce((sum, one) => sum + bytesAhead(one), 0) >= request.minBytes) return wanted;
     const waited = await longPolls.wait(call.signal, leftMs, (wake) => {
       const { broker } = call;
       const cancels =
         wanted.length <= WATCHED_PARTITIONS_MAX
-          ? wanted.map((one) => broker.onRecords(one.topicId, one.index, one.nextOffset, wake))
-          : [...new Set(wanted.map(({ topicId }) => topicId))].map((topicId) =>
+          ? wanted.map((one) => one.topic.onRecords(one.index, one.nextOffset, wake))
+          : [...new Set(wanted.map(({ topic }) => topic.id))].map((topicId) =>
               broker.onAnyRecord(topicId, wake),
             );
       return () => {
@@ -144,22 +149,22 @@ class Page {
     this.#held.release();
   }
 
-  async read(wanted: Wanted): Promise<PartitionReply> {
+  async read(wanted: Found): Promise<PartitionReply> {
     const { broker, serving } = this.#call;
-    const { topicId, index, offset, startOffset, nextOffset } = wanted;
-    if (this.#cold.isWaiting(topicId, index, offset)) return withoutRecords(wanted);
+    const { topic, index, offset, startOffset, nextOffset } = wanted;
+    if (this.#cold.isWaiting(topic, index, offset)) return withoutRecords(wanted);
     const before = this.#bytes;
     const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - before);
     const capacity = Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
-    const writer = new BatchWriter(broker.topicSettings(topicId).isAppendTime, capacity);
-    const traffic = serving.traffic.of(topicId);
+    const writer = new BatchWriter(broker.topicSettings(topic.id).isAppendTime, capacity);
+    const traffic = serving.traffic.of(topic.id);
     // The first record of a reply is sent whatever its size, so that a client always gets on.
     const isFirst = (): boolean => before + writer.length === 0;
     let error: number = CODE.none;
     this.#held.add(capacity);
     try {
       await scanRecords(this.#call, {
-        topicId,
+        topic,
         partition: index,
         from: offset,
         to: nextOffset,
@@ -173,8 +178,9 @@ class Page {
         bytesWanted: () => Math.max(isFirst() ? 1 : 0, bytesMax - writer.length),
       });
     } catch (failure) {
-      if (!(failure instanceof DamagedRecords)) throw failure;
-      if (writer.length === 0) error = CODE.storageError;
+      if (!(failure instanceof DamagedRecords || failure instanceof Overtaken)) throw failure;
+      if (writer.length === 0)
+        error = failure instanceof Overtaken ? codeOf(failure.refusal) : CODE.storageError;
     }
     this.#held.add(Math.max(0, writer.length - capacity));
     this.#bytes += writer.length;
@@ -207,22 +213,20 @@ async function partitionsOf(call: Call, request: Request): Promise<PartitionRepl
     if (!isLeading) return wanted.map(({ index }) => ({ index, error: CODE.notLeader }));
   }
   // A reply waits for the bucket only while it has nothing else to say.
-  const cold = new ColdPartitions(call.broker);
+  const cold = new ColdPartitions();
   for (;;) {
     const replies = await readPage(call, request, wanted, cold);
     const isEmpty = replies.every(({ error, records }) => error === CODE.none && !records?.length);
     if (!isEmpty || !cold.isExpecting || call.signal.aborted) return replies;
-    const ends = wanted.filter((one) => !hasRecords(one));
-    await cold.next(
-      ends.map(({ topicId, index, offset }) => ({ topicId, partition: index, offset })),
-    );
+    const ends = wanted.filter(isFound).filter((one) => one.offset >= one.nextOffset);
+    await cold.next(ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })));
     wanted = wantedOf(call, request);
     // The next fetch gets such an error, once the lead is confirmed.
-    if (wanted.some(({ error }) => error !== CODE.none)) return replies;
+    if (!wanted.every(isFound)) return replies;
   }
 }
 
-const hasRecords = (one: Wanted): boolean => one.error === CODE.none && one.offset < one.nextOffset;
+const hasRecords = (one: Wanted): one is Found => isFound(one) && one.offset < one.nextOffset;
 
 async function readPage(
   call: Call,

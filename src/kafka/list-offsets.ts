@@ -2,10 +2,11 @@
 
 import { DamagedRecords } from "../lib/fatal.ts";
 import { ColdFailure } from "../model/cold-reads.ts";
+import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
-import { CODE } from "./codes.ts";
-import { confirmLead, type Located, locate } from "./locate.ts";
+import { CODE, codeOf } from "./codes.ts";
+import { confirmLead, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
 import {
   int8,
@@ -29,25 +30,26 @@ interface Found {
 }
 
 /** The first record whose time is at least `timeMs`, or the first record with the highest time. */
-async function search(call: Call, at: Located, partition: number, timeMs: number): Promise<Found> {
-  const { broker, serving } = call;
-  const { topicId } = at;
+async function search(
+  call: Call,
+  topic: HeldTopic,
+  partition: number,
+  timeMs: number,
+): Promise<Found> {
+  const { broker, id: topicId } = topic;
+  const at = topic.partition(partition);
   const { isAppendTime } = broker.topicSettings(topicId);
   // No event time is further ahead of its append time than the lead, so earlier records cannot match.
   const appendedMs = timeMs - broker.timeLead(topicId, partition);
   let from = at.startOffset;
-  if (appendedMs > 0) {
-    const byAppend = broker.findTime(topicId, [partition], appendedMs);
-    while (!byAppend.isDone) await serving.reading.run(() => byAppend.step());
-    from = byAppend.offsets[0] ?? from;
-  }
+  if (appendedMs > 0) from = (await topic.offsetsSince([partition], appendedMs))[0] ?? from;
   let found = { offset: -1, timeMs: -1 };
   const isDone = (): boolean => found.offset >= 0 && timeMs !== ASKS.latestTime;
   // A scan ends when retention overtakes it, and the search goes on from the new start.
   for (let first = -1; !isDone() && from > first; ) {
     first = from;
     await scanRecords(call, {
-      topicId,
+      topic,
       partition,
       from,
       to: at.nextOffset,
@@ -58,7 +60,7 @@ async function search(call: Call, at: Located, partition: number, timeMs: number
       },
       bytesWanted: () => Infinity,
     });
-    from = Math.max(from, call.broker.partition(topicId, partition).startOffset);
+    from = Math.max(from, topic.partition(partition).startOffset);
   }
   return found;
 }
@@ -72,19 +74,16 @@ async function find(
   timeMs: number,
 ): Promise<Found> {
   const at = locate(call, name, partition);
-  if (at.error !== CODE.none) return { error: at.error };
+  if (at.topic === undefined) return { error: at.error };
   if (timeMs === ASKS.next) return { offset: at.nextOffset };
   if (timeMs === ASKS.first) return { offset: at.startOffset };
   if (timeMs < ASKS.latestTime) return { error: CODE.unsupportedVersion };
-  if (bucket.isDown && call.broker.isCold(at.topicId, partition, at.startOffset))
+  if (bucket.isDown && at.topic.isCold(partition, at.startOffset))
     return { error: CODE.storageError };
   try {
-    const { broker } = call;
-    const found = await search(call, at, partition, timeMs);
-    // A scan ends early when a re-sync replaces the broker, or the topic is deleted.
-    if (call.broker !== broker) return { error: CODE.notLeader };
-    return broker.topic(name)?.id === at.topicId ? found : { error: CODE.unknownTopicOrPartition };
+    return await search(call, at.topic, partition, timeMs);
   } catch (error) {
+    if (error instanceof Overtaken) return { error: codeOf(error.refusal) };
     bucket.isDown ||= error instanceof ColdFailure && error.isRepairing;
     if (error instanceof DamagedRecords) return { error: CODE.storageError };
     throw error;

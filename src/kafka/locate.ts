@@ -1,5 +1,6 @@
 // Finds the partition that a reader names, or the reason why it cannot read it here.
 
+import { HeldTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
 import { topicWith } from "./topics.ts";
@@ -7,10 +8,10 @@ import { topicWith } from "./topics.ts";
 /** Longest wait in milliseconds until a majority confirms that the node's state is current. */
 const BARRIER_MS = 2000;
 
-/** A partition and its readable range. With an error, the offsets are -1. */
+/** A partition and its readable range. With an error, it has no topic, and the offsets are -1. */
 export interface Located {
   readonly error: number;
-  readonly topicId: number;
+  readonly topic: HeldTopic | undefined;
   readonly startOffset: number;
   readonly nextOffset: number;
   /** Stored bytes of the range. */
@@ -19,7 +20,7 @@ export interface Located {
 
 const failed = (error: number): Located => ({
   error,
-  topicId: 0,
+  topic: undefined,
   startOffset: -1,
   nextOffset: -1,
   bytes: 0,
@@ -30,10 +31,11 @@ export function locate(call: Call, name: string, partition: number): Located {
   const { broker } = call;
   if (!mayUse(call, "read", name)) return failed(CODE.topicAuthorizationFailed);
   if (broker.leaderGate() !== undefined) return failed(CODE.notLeader);
-  const topic = topicWith(broker, name, partition);
-  if (topic === undefined) return failed(CODE.unknownTopicOrPartition);
-  const { startOffset, nextOffset, bytes } = broker.partition(topic.id, partition);
-  return { error: CODE.none, topicId: topic.id, startOffset, nextOffset, bytes };
+  const found = topicWith(broker, name, partition);
+  if (found === undefined) return failed(CODE.unknownTopicOrPartition);
+  const topic = new HeldTopic(call.serving, found);
+  const { startOffset, nextOffset, bytes } = topic.partition(partition);
+  return { error: CODE.none, topic, startOffset, nextOffset, bytes };
 }
 
 /** Waits until this node has applied all that was committed before the call. Resolves to false if no majority confirms that. */

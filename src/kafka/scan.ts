@@ -4,12 +4,12 @@ import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { RecordCursor } from "../model/record.ts";
-import type { ColdPartitions } from "../serving/mod.ts";
+import type { ColdPartitions, HeldTopic } from "../serving/mod.ts";
 import type { Call } from "./api.ts";
 
 /** What to read, and who takes it. */
 export interface Scan {
-  readonly topicId: number;
+  readonly topic: HeldTopic;
   readonly partition: number;
   readonly from: number;
   readonly to: number;
@@ -23,9 +23,9 @@ export interface Scan {
 
 const cursor = new RecordCursor();
 
-/** Reads records until `to`, until retention overtakes the scan, or until the client leaves. Rejects with `DamagedRecords`. */
+/** Reads records until `to`, until retention overtakes the scan, or until the client leaves. Rejects with `DamagedRecords` or `Overtaken`. */
 export async function scanRecords(call: Call, scan: Scan): Promise<void> {
-  const { topicId, partition, to } = scan;
+  const { topic, partition, to } = scan;
   const { reading } = call.serving;
   let offset = scan.from;
   /** Returns whether the scan goes on. */
@@ -35,21 +35,17 @@ export async function scanRecords(call: Call, scan: Scan): Promise<void> {
     for (const slice of slices) {
       cursor.open(slice).skipTo(offset);
       while (cursor.next()) if (cursor.offset >= to || !scan.visit(cursor)) return false;
-      assert(
-        !cursor.isBroken,
-        `Records at ${slice.baseOffset} of topic ${topicId} must be readable`,
-      );
+      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
       offset = Math.max(offset, slice.baseOffset + slice.count);
     }
     return offset > before;
   };
   const step = (): boolean | Promise<boolean> => {
-    const { broker } = call;
     const maxBytes = Math.min(limits.CONSUME_STEP_BYTES, scan.bytesWanted());
-    const { startOffset, nextOffset } = broker.partition(topicId, partition);
+    const { startOffset, nextOffset } = topic.partition(partition);
     if (maxBytes <= 0 || offset < startOffset || offset >= nextOffset) return false;
-    const request = { topicId, partition, offset, maxRecords: to - offset, maxBytes };
-    const batch = (scan.cold ?? broker).read(request);
+    const request = { partition, offset, maxRecords: to - offset, maxBytes };
+    const batch = scan.cold === undefined ? topic.read(request) : scan.cold.read(topic, request);
     if (batch === undefined) return false;
     return batch instanceof Promise
       ? batch.then((records) => reading.count(() => take(records)))

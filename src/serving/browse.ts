@@ -1,15 +1,16 @@
 // Pages through the records of several partitions in the order of their append times, in either direction, and searches them.
 // A position is an offset in each partition, so no record is missed or repeated whatever is appended or deleted between pages.
 
-import type { BrokerApi, RecordBatch } from "../broker/mod.ts";
+import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { RecordCursor } from "../model/record.ts";
+import type { HeldTopic } from "./held-topic.ts";
 import type { ReadTurns } from "./read-turns.ts";
 
 /** What a page is read from. */
-interface Source {
-  readonly broker: Pick<BrokerApi, "partition" | "read">;
+export interface Source {
+  readonly topic: Pick<HeldTopic, "name" | "partition" | "read">;
   readonly reading: ReadTurns;
 }
 
@@ -18,7 +19,6 @@ export type Position = ReadonlyMap<number, number>;
 
 /** What to read. */
 export interface Browse<T> {
-  readonly topicId: number;
   /** Where the page begins. Only the partitions that it names are read. */
   readonly from: Position;
   readonly isBackward: boolean;
@@ -75,7 +75,7 @@ interface Window<T> {
 
 const cursor = new RecordCursor();
 
-/** Reads a page. Rejects with `DamagedRecords`. */
+/** Reads a page. Rejects with `DamagedRecords` or `Overtaken`. */
 export async function browse<T>(source: Source, request: Browse<T>): Promise<Browsed<T>> {
   const { from, isBackward, limit } = request;
   const lanes = [...from].map(([partition, offset]) => laneOf(source, request, partition, offset));
@@ -102,12 +102,12 @@ export async function browse<T>(source: Source, request: Browse<T>): Promise<Bro
 }
 
 function laneOf<T>(
-  { broker }: Source,
-  { topicId, from, isBackward, limit }: Browse<T>,
+  { topic }: Source,
+  { from, isBackward, limit }: Browse<T>,
   partition: number,
   offset: number,
 ): Lane<T> {
-  const { startOffset, nextOffset: end, bytes } = broker.partition(topicId, partition);
+  const { startOffset, nextOffset: end, bytes } = topic.partition(partition);
   const recordBytes = 1 + bytes / Math.max(1, end - startOffset);
   const span = Math.ceil(Math.min(limit, limits.CONSUME_STEP_BYTES / recordBytes) / from.size);
   const at = isBackward ? Math.min(offset, end) : offset;
@@ -140,8 +140,8 @@ function firstOf<T>(lanes: readonly Lane<T>[], isBackward: boolean): Lane<T> | u
 
 /** Reads the next window of a partition. The log is read only forwards, so a window before the position counts only when it is complete. */
 async function advance<T>(source: Source, request: Browse<T>, lane: Lane<T>): Promise<Window<T>> {
-  const { isBackward, topicId } = request;
-  const startOf = (): number => source.broker.partition(topicId, lane.partition).startOffset;
+  const { isBackward } = request;
+  const startOf = (): number => source.topic.partition(lane.partition).startOffset;
   const from = Math.max(startOf(), isBackward ? lane.at - lane.span : lane.at);
   const to = isBackward ? lane.at : Math.min(from + lane.span, lane.end);
   const window: Window<T> = { from, to, next: from, records: 0, bytes: 0, found: [] };
@@ -163,12 +163,12 @@ async function advance<T>(source: Source, request: Browse<T>, lane: Lane<T>): Pr
 
 /** Reads on in a window. Not every offset needs to have a record. */
 function readStep<T>(
-  { broker, reading }: Source,
-  { topicId, keep }: Browse<T>,
+  { topic, reading }: Source,
+  { keep }: Browse<T>,
   partition: number,
   window: Window<T>,
 ): undefined | Promise<undefined> {
-  const range = broker.partition(topicId, partition);
+  const range = topic.partition(partition);
   const offset = Math.max(window.next, range.startOffset);
   const end = Math.min(window.to, range.nextOffset);
   const take = ({ slices, startOffset }: RecordBatch): undefined => {
@@ -185,10 +185,7 @@ function readStep<T>(
         const item = keep(cursor, partition);
         if (item !== undefined) window.found.push({ offset: cursor.offset, timeMs, item });
       }
-      assert(
-        !cursor.isBroken,
-        `Records at ${slice.baseOffset} of topic ${topicId} must be readable`,
-      );
+      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
       window.next = Math.max(window.next, Math.min(cursor.offset + 1, window.to));
     }
     // A read that finds nothing means that the rest of the window has no records.
@@ -196,8 +193,7 @@ function readStep<T>(
   };
   if (offset >= end) return take({ slices: [], ...range });
   const maxRecords = Math.min(end - offset, limits.BROWSE_STEP_RECORDS);
-  const batch = broker.read({
-    topicId,
+  const batch = topic.read({
     partition,
     offset,
     maxRecords,

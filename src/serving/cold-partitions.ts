@@ -1,23 +1,22 @@
 // Lets a reader of several partitions go on with the others while some wait for the bucket.
 
-import type { BrokerApi, RecordBatch, RecordRead } from "../broker/mod.ts";
+import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { isColdWait } from "../model/cold-reads.ts";
+import type { HeldRead, HeldTopic } from "./held-topic.ts";
 
 /** The last read of a cold partition. `loaded`: its block has reached the cache. */
 type Progress = "read" | "waiting" | "loaded" | { readonly error: unknown };
+
+/** The end of a partition, as a reader has seen it. */
+type End = Pick<HeldRead, "partition" | "offset"> & { readonly topic: HeldTopic };
 
 const nameOf = (topicId: number, partition: number): string => `${topicId} ${partition}`;
 
 /** The partitions that one page or stream reads from the bucket. It holds no records: the cache does. */
 export class ColdPartitions {
-  readonly #broker: BrokerApi;
   readonly #partitions = new Map<string, Progress>();
   #wake: (() => void) | undefined;
-
-  constructor(broker: BrokerApi) {
-    this.#broker = broker;
-  }
 
   get isEmpty(): boolean {
     return this.#partitions.size === 0;
@@ -29,10 +28,10 @@ export class ColdPartitions {
   }
 
   /** Whether a partition must wait: for the bucket, or because so many others are cold that their blocks would displace each other. */
-  isWaiting(topicId: number, partition: number, offset: number): boolean {
+  isWaiting(topic: HeldTopic, partition: number, offset: number): boolean {
     if (this.isEmpty) return false;
-    const name = nameOf(topicId, partition);
-    if (!this.#broker.isCold(topicId, partition, offset)) {
+    const name = nameOf(topic.id, partition);
+    if (!topic.isCold(partition, offset)) {
       this.#partitions.delete(name);
       return false;
     }
@@ -42,19 +41,19 @@ export class ColdPartitions {
       : progress === "waiting";
   }
 
-  /** Like `Broker.read`, but returns undefined instead of waiting for the bucket. The next read gives the records or the error. */
-  read(request: RecordRead): RecordBatch | Promise<RecordBatch> | undefined {
-    const { topicId, partition, offset } = request;
-    if (this.isWaiting(topicId, partition, offset)) return undefined;
-    if (!this.#broker.isCold(topicId, partition, offset)) return this.#broker.read(request);
-    const name = nameOf(topicId, partition);
+  /** Like `HeldTopic.read`, but returns undefined instead of waiting for the bucket. The next read gives the records or the error. */
+  read(topic: HeldTopic, request: HeldRead): RecordBatch | Promise<RecordBatch> | undefined {
+    const { partition, offset } = request;
+    if (this.isWaiting(topic, partition, offset)) return undefined;
+    if (!topic.isCold(partition, offset)) return topic.read(request);
+    const name = nameOf(topic.id, partition);
     const progress = this.#partitions.get(name);
     if (typeof progress === "object") {
       this.#partitions.delete(name);
       return Promise.reject(progress.error);
     }
     this.#partitions.set(name, "read");
-    const batch = this.#broker.read(request);
+    const batch = topic.read(request);
     // If the cache has dropped the block again, the reader waits for it, so that it gets on however small the cache is.
     if (progress === "loaded" || !isColdWait(batch)) return batch;
     this.#partitions.set(name, "waiting");
@@ -85,10 +84,10 @@ export class ColdPartitions {
   }
 
   /** Resolves when a wait for the bucket has ended, or one of the partitions that are read to their end gets a record. */
-  async next(ends: readonly Pick<RecordRead, "topicId" | "partition" | "offset">[]): Promise<void> {
+  async next(ends: readonly End[]): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancels = ends.map(({ topicId, partition, offset }) =>
-      this.#broker.onRecords(topicId, partition, offset, resolve),
+    const cancels = ends.map(({ topic, partition, offset }) =>
+      topic.onRecords(partition, offset, resolve),
     );
     cancels.push(this.onLoaded(resolve));
     await promise;

@@ -1,12 +1,13 @@
 // Reads a page of records from one or several partitions of a topic. Each partition with records gets an equal share of the
 // page, and unused space is shared out again. So a busy partition cannot starve the other partitions.
 
-import type { RecordBatch, TopicView } from "../broker/mod.ts";
+import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 import { RecordCursor } from "../model/record.ts";
 import { ColdPartitions } from "./cold-partitions.ts";
+import type { HeldTopic } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 
 /** The read position in one of the partitions from which a page of records is built. */
@@ -40,7 +41,7 @@ const cursor = new RecordCursor();
 export class FairPage<T> {
   readonly parts: readonly PagePart[];
   readonly #services: ServingParts;
-  readonly #topic: TopicView;
+  readonly #topic: HeldTopic;
   readonly #recordsMax: number;
   readonly #bytesMax: number;
   readonly #visitor: PageVisitor<T>;
@@ -64,7 +65,7 @@ export class FairPage<T> {
 
   constructor(
     services: ServingParts,
-    topic: TopicView,
+    topic: HeldTopic,
     parts: readonly PagePart[],
     max: { readonly records: number; readonly bytes: number },
     visitor: PageVisitor<T>,
@@ -77,7 +78,7 @@ export class FairPage<T> {
     this.#visitor = visitor;
   }
 
-  /** Reads the page, and returns what the visitor makes of it. Returns no promise when the page is small and its records are in memory. */
+  /** Reads the page, and returns what the visitor makes of it. Returns no promise when the page is small and its records are in memory. Rejects with `Overtaken`. */
   read(): T | Promise<T> {
     for (;;) {
       const part = this.#part ?? this.#nextPart();
@@ -96,18 +97,15 @@ export class FairPage<T> {
 
   /** A page waits for the bucket only while it is empty, and only until any partition has records. */
   #waitForBucket(): Promise<T> | undefined {
-    const { broker } = this.#services;
-    const topicId = this.#topic.id;
+    const topic = this.#topic;
     if (this.#count > 0 || this.#isFull || this.#cold?.isExpecting !== true) return undefined;
     // One passing failure answers for all: the partitions that wait behind it would each take as long.
     if (this.#damage?.error.isRepairing === true) return undefined;
-    if (broker.topic(this.#topic.name)?.id !== topicId) return undefined;
     const ends = this.parts
       .filter(({ nextOffset, endOffset }) => nextOffset >= endOffset)
-      .map(({ partition, nextOffset }) => ({ topicId, partition, offset: nextOffset }));
+      .map(({ partition, nextOffset }) => ({ topic, partition, offset: nextOffset }));
     return this.#cold.next(ends).then(() => {
-      for (const part of this.parts)
-        part.endOffset = broker.partition(topicId, part.partition).nextOffset;
+      for (const part of this.parts) part.endOffset = topic.partition(part.partition).nextOffset;
       return this.read();
     });
   }
@@ -120,7 +118,7 @@ export class FairPage<T> {
     if (this.#round.length === 0) {
       const round = this.parts.filter(
         (part) =>
-          this.#cold?.isWaiting(this.#topic.id, part.partition, part.nextOffset) !== true &&
+          this.#cold?.isWaiting(this.#topic, part.partition, part.nextOffset) !== true &&
           part.nextOffset < part.endOffset &&
           !this.#stuck.has(part),
       );
@@ -142,7 +140,8 @@ export class FairPage<T> {
 
   /** Reads the next batch of a partition's records into the page. */
   #readSome(part: PagePart): undefined | Promise<undefined> {
-    const { broker, reading } = this.#services;
+    const { reading } = this.#services;
+    const topic = this.#topic;
     const before = part.nextOffset;
     const take = (batch: RecordBatch): undefined => {
       const isOver = this.#append(part, batch);
@@ -154,15 +153,14 @@ export class FairPage<T> {
       const isAtEnd = part.nextOffset >= part.endOffset || part.nextOffset === before;
       if (isOver || isUsedUp || isAtEnd || this.#isFull) this.#part = undefined;
     };
-    if (broker.isCold(this.#topic.id, part.partition, before))
-      this.#cold ??= new ColdPartitions(broker);
-    const batch = (this.#cold ?? broker).read({
-      topicId: this.#topic.id,
+    if (topic.isCold(part.partition, before)) this.#cold ??= new ColdPartitions();
+    const request = {
       partition: part.partition,
       offset: before,
       maxRecords: this.#countEnd - this.#count,
       maxBytes: Math.min(limits.CONSUME_STEP_BYTES, this.#bytesEnd - this.#bytes),
-    });
+    };
+    const batch = this.#cold === undefined ? topic.read(request) : this.#cold.read(topic, request);
     if (batch === undefined) {
       this.#part = undefined;
       return undefined;

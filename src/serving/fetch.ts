@@ -1,6 +1,6 @@
 // Decides where a read of a topic starts and when it is answered: immediately, or after a long poll.
 
-import type { Joining, Seat, Share, TopicView } from "../broker/mod.ts";
+import type { Joining, Seat, Share } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import type { Result } from "../lib/result.ts";
 import { fail } from "../lib/result.ts";
@@ -8,8 +8,8 @@ import type { Refusal } from "../model/errors.ts";
 import { refuse } from "../model/errors.ts";
 import type { Grant } from "./auth.ts";
 import type { PagePart } from "./fair-page.ts";
+import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
-import { offsetsSince } from "./record-times.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
@@ -39,7 +39,7 @@ export interface FetchRequest {
 
 /** The topic of a read, and where its page starts in each partition. */
 export interface Fetched {
-  readonly topic: TopicView;
+  readonly topic: HeldTopic;
   readonly parts: readonly PagePart[];
   /** What a member holds. */
   readonly share?: Share | undefined;
@@ -108,8 +108,10 @@ function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
   const found = findReadable(services, grant, name, partition ?? 0);
   const topic = found.ok ? found.value : undefined;
   if (topic === undefined) return look(services, poll, undefined);
-  return offsetsSince(services, topic, partitionsOf(topic, partition), sinceMs).then((offsets) =>
-    look(services, poll, { topicId: topic.id, offsets }),
+  return outcomeOf(topic.offsetsSince(partitionsOf(topic, partition), sinceMs)).then((first) =>
+    first.ok
+      ? look(services, poll, { topicId: topic.id, offsets: first.value })
+      : begin(services, poll),
   );
 }
 
@@ -138,7 +140,7 @@ function look<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined
 function lookAsMember<T>(
   services: ServingParts,
   poll: Poll<T>,
-  topic: TopicView,
+  topic: HeldTopic,
   member: NonNullable<FetchRequest["joining"]>,
 ): Answer<T> {
   const { broker } = services;
@@ -161,7 +163,7 @@ function lookAsMember<T>(
 function lookAt<T>(
   services: ServingParts,
   poll: Poll<T>,
-  topic: TopicView,
+  topic: HeldTopic,
   partitions: readonly number[],
   offsets: readonly number[],
   share?: Share,
@@ -171,7 +173,7 @@ function lookAt<T>(
   const parts: PagePart[] = [];
   let available = 0;
   for (const [i, partition] of partitions.entries()) {
-    const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+    const { startOffset, nextOffset } = topic.partition(partition);
     const offset = offsets[i] ?? -1;
     if (request.isStrict && offset >= 0 && offset < startOffset)
       return fail(offsetRemoved(offset, startOffset));
@@ -184,14 +186,17 @@ function lookAt<T>(
   const waiting = waitForMore(services, poll, wanted, parts, available);
   if (waiting !== undefined) return waiting;
   if (poll.joined !== undefined) broker.groupMembers.answered(poll.joined.seat);
-  return poll.answer({ topic, parts, share });
+  const answer = poll.answer({ topic, parts, share });
+  if (!(answer instanceof Promise)) return answer;
+  // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
+  return outcomeOf(answer).then((page) => (page.ok ? page.value : look(services, poll, wanted)));
 }
 
 /** The offset at which a consume request starts in each partition; negative: the partition's first readable offset. */
 function offsetsOf<T>(
   { broker }: ServingParts,
   { request }: Poll<T>,
-  topic: TopicView,
+  topic: HeldTopic,
   known: Known | undefined,
 ): readonly number[] {
   // If the topic was created or recreated during the long poll, start at its first record: earlier offsets do not apply to it.

@@ -8,8 +8,10 @@ import { ColdFailure, isColdWait } from "../model/cold-reads.ts";
 import type { Refusal } from "../model/errors.ts";
 import type { LeasedMessage, SettlementOutcome } from "../model/queue.ts";
 import { RecordCursor } from "../model/record.ts";
+import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
+import { holdTopic } from "./topic-access.ts";
 
 /** A worker's request for messages. */
 export interface LeaseRequest {
@@ -58,7 +60,7 @@ export async function leaseMessages<T>(
     isWaiting: waitMs > 0,
   });
   const end = longPolls.begin(signal, waitMs, leave);
-  const coldMs = hasColdRecords(services, topic) ? limits.COLD_READ_MS_MAX : 0;
+  const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
   const timeMsMax = waitMs + config.writeTimeoutMs + coldMs;
   const answer = await deadlines.bound(leased, timeMsMax).finally(end);
   const settled = settling && (await deadlines.bound(settling));
@@ -72,7 +74,11 @@ export async function leaseMessages<T>(
   // Send no leased messages to a queue worker that has disconnected.
   const giveBack = (left: readonly LeasedMessage[]) => release(services, topic, group, left);
   try {
-    await giveBack(signal.aborted ? messages : await visit(services, topicId, messages, visitor));
+    // The leases in a deleted topic, or in a replaced log, cannot be given back. The reply has what was read before.
+    const held = holdTopic(services, topic);
+    if (signal.aborted) await giveBack(messages);
+    else if (held?.id === topicId)
+      await outcomeOf(visit(services, held, messages, visitor).then(giveBack));
   } catch (error) {
     // An outage of the bucket must not use up the attempts of messages.
     if (error instanceof ColdFailure && error.isRepairing) await giveBack(messages);
@@ -81,10 +87,9 @@ export async function leaseMessages<T>(
   return visitor.finish();
 }
 
-function hasColdRecords({ broker }: ServingParts, name: string): boolean {
-  const { id = 0, partitions = 0 } = broker.topic(name) ?? {};
-  for (let at = 0; at < partitions; at++)
-    if (broker.isCold(id, at, broker.localStart(id, at) - 1)) return true;
+function hasColdRecords(topic: HeldTopic | undefined): boolean {
+  for (let at = 0; topic !== undefined && at < topic.partitions; at++)
+    if (topic.isCold(at, topic.localStart(at) - 1)) return true;
   return false;
 }
 
@@ -93,8 +98,8 @@ function hasColdRecords({ broker }: ServingParts, name: string): boolean {
  * whose records were deleted meanwhile. Waits for the bucket only if the reply would be empty otherwise.
  */
 async function visit<T>(
-  { broker, traffic }: ServingParts,
-  topicId: number,
+  { traffic }: ServingParts,
+  topic: HeldTopic,
   messages: readonly LeasedMessage[],
   visitor: LeaseVisitor<T>,
 ): Promise<readonly LeasedMessage[]> {
@@ -106,9 +111,8 @@ async function visit<T>(
     const { partition, offset } = left[0] as LeasedMessage;
     const run = left.slice(0, runOf(left));
     const maxBytes = limits.CONSUME_STEP_BYTES;
-    const batch = broker.read({ topicId, partition, offset, maxRecords: run.length, maxBytes });
-    const hasLocal = (): boolean =>
-      left.some((one) => !broker.isCold(topicId, one.partition, one.offset));
+    const batch = topic.read({ partition, offset, maxRecords: run.length, maxBytes });
+    const hasLocal = (): boolean => left.some((one) => !topic.isCold(one.partition, one.offset));
     if (isColdWait(batch) && (!isEmpty || hasLocal())) {
       Promise.resolve(batch).catch(() => undefined);
       cold.push(...run);
@@ -134,10 +138,10 @@ async function visit<T>(
     const taken = batch instanceof Promise ? await batch.then(take) : take(batch);
     // If no message was added to the reply, the first message's record was deleted: skip that message.
     left = left.slice(Math.max(taken, 1));
-    traffic.of(topicId).recordsOut += taken;
+    traffic.of(topic.id).recordsOut += taken;
     isEmpty &&= taken === 0;
   }
-  if (bytes > 0) traffic.of(topicId).bytesOut += bytes;
+  if (bytes > 0) traffic.of(topic.id).bytesOut += bytes;
   return cold.length === 0 ? left : [...cold, ...left];
 }
 

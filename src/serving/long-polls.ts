@@ -9,7 +9,8 @@ import type { Lifecycle } from "./lifecycle.ts";
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
 export interface ClientSignal {
   readonly aborted: boolean;
-  addEventListener(type: "abort", listener: () => void, options: { once: true }): void;
+  addEventListener(type: "abort", listener: () => void): void;
+  removeEventListener(type: "abort", listener: () => void): void;
 }
 
 /** Counts and limits the readers that wait for records: long polls and streams. */
@@ -61,10 +62,13 @@ export class LongPolls {
   begin(signal: ClientSignal, waitMs: number, leave: () => void): () => void {
     const ends =
       waitMs > 0 ? [this.#alarms.after(waitMs, leave), this.#lifecycle.onStop(leave)] : [];
-    signal.addEventListener("abort", leave, { once: true });
+    if (signal.aborted) queueMicrotask(leave);
+    signal.addEventListener("abort", leave);
     this.polls += 1;
     return () => {
       this.polls -= 1;
+      // The signal can outlive the request: Kafka's belongs to the connection.
+      signal.removeEventListener("abort", leave);
       for (const end of ends) end();
     };
   }

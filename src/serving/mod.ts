@@ -16,21 +16,22 @@ export { ColdPartitions } from "./cold-partitions.ts";
 export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";
 export { type Fetched, fetchRecords, offsetRemoved } from "./fetch.ts";
+export { HeldTopic, Overtaken, outcomeOf } from "./held-topic.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal } from "./long-polls.ts";
 export type { ServingParts } from "./parts.ts";
 export { readChunk } from "./query-records.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
-export { localTimeAt, offsetsSince, sinceOf, timeAt } from "./record-times.ts";
+export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
 export type { Held } from "./reply-memory.ts";
 export { type NodeListener, Serving } from "./serving.ts";
 export {
   createOnDemand,
   findReadable,
   findTopic,
+  holdTopic,
   newTopicDefaults,
   noTopic,
-  overtakenGate,
   partitionsOf,
   readGate,
   recordsGate,

@@ -1,8 +1,8 @@
 // Shortens the offset ranges of a topic's partitions, so that together they have about a given number of records. The
 // offsets of a compacted topic tell only how many records it has at most, so its records are counted.
 
-import { browse } from "./browse.ts";
-import type { ServingParts } from "./parts.ts";
+import { browse, type Source } from "./browse.ts";
+import type { HeldTopic } from "./held-topic.ts";
 
 /** The offsets `[from, to)` of a partition. */
 interface Range {
@@ -31,10 +31,9 @@ interface Tally<T> {
 /** Bounds the memory of one step of a count. */
 const STEP_RECORDS = 65_536;
 
-/** Gives each partition an equal share of the limit, and shares out what some do not use. Rejects with `DamagedRecords`. */
+/** Gives each partition an equal share of the limit, and shares out what some do not use. Rejects as `browse` does. */
 export async function limitRanges<T extends Range>(
-  services: Pick<ServingParts, "broker" | "reading">,
-  topicId: number,
+  source: Source & { readonly topic: HeldTopic },
   ranges: readonly T[],
   limit: Limit,
 ): Promise<readonly Counted<T>[]> {
@@ -43,7 +42,8 @@ export async function limitRanges<T extends Range>(
   const share = fairShare(spans, recordsMax);
   const cut = (range: T, at: number, records: number): Counted<T> =>
     isNewest ? { ...range, from: at, records } : { ...range, to: at, records };
-  if (spans.every((span) => span <= share) || !services.broker.topicSettings(topicId).mayHaveHoles)
+  const { broker, id } = source.topic;
+  if (spans.every((span) => span <= share) || !broker.topicSettings(id).mayHaveHoles)
     return ranges.map((range) => {
       const records = Math.min(range.to - range.from, share);
       return cut(range, isNewest ? range.to - records : range.from + records, records);
@@ -55,29 +55,27 @@ export async function limitRanges<T extends Range>(
   let open = tallies.filter(({ isDone }) => !isDone);
   for (let left = Math.max(recordsMax, open.length); open.length > 0 && left >= open.length; ) {
     const records = Math.min(Math.floor(left / open.length), STEP_RECORDS);
-    for (const tally of open) left -= await countOn(services, topicId, tally, records, isNewest);
+    for (const tally of open) left -= await countOn(source, tally, records, isNewest);
     open = open.filter(({ isDone }) => !isDone);
   }
   // A range is whole if only holes are left of it.
   for (const tally of open) {
     const beyond = { ...tally };
-    if ((await countOn(services, topicId, beyond, 1, isNewest)) === 0) tally.at = beyond.at;
+    if ((await countOn(source, beyond, 1, isNewest)) === 0) tally.at = beyond.at;
   }
   return tallies.map(({ range, at, records }) => cut(range, at, records));
 }
 
 /** Counts up to `limit` more records of a range, and returns their number. */
 async function countOn(
-  services: Pick<ServingParts, "broker" | "reading">,
-  topicId: number,
+  source: Source,
   tally: Tally<Range>,
   limit: number,
   isBackward: boolean,
 ): Promise<number> {
   const { partition, from, to } = tally.range;
   let hasLeft = false;
-  const page = await browse(services, {
-    topicId,
+  const page = await browse(source, {
     from: new Map([[partition, tally.at]]),
     isBackward,
     limit,

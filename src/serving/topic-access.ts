@@ -15,6 +15,7 @@ import {
   type TopicDefaults,
 } from "../topics/mod.ts";
 import { type Grant, topicRefusal } from "./auth.ts";
+import { HeldTopic, type Holder } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 
 /** The refusal for a missing topic: the name is missing, is invalid, or belongs to no topic. */
@@ -48,37 +49,21 @@ export function readGate(services: ServingParts): Refusal | undefined {
 export const recordsGate = (services: ServingParts, topic: TopicView): Refusal | undefined =>
   topic.mode === "rocket" ? services.broker.leaderGate() : undefined;
 
-/**
- * Returns why a read that has waited must not be answered: a re-sync has replaced the broker with which it began, or its topic
- * was deleted. In both cases the topic has looked empty to the rest of the read.
- */
-export function overtakenGate(
-  services: ServingParts,
-  broker: ServingParts["broker"],
-  topic?: TopicView,
-): Refusal | undefined {
-  if (services.broker !== broker) return refuse("not_ready", "The node has just been re-synced");
-  return topic && deletedGate(broker, topic);
+/** A handle of the topic with this name; undefined if there is none. */
+export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
+  const topic = node.broker.topic(name);
+  return topic && new HeldTopic(node, topic);
 }
-
-/** Returns a refusal if a topic was deleted, even if a new one has its name. */
-export const deletedGate = (
-  broker: ServingParts["broker"],
-  { id, name }: TopicView,
-): Refusal | undefined =>
-  broker.topic(name)?.id === id
-    ? undefined
-    : refuse("topic_not_found", `Topic ${name} was deleted`);
 
 /** Finds a topic by name, if the token permits access to it. */
 export function findTopic(
   services: ServingParts,
   grant: Grant | undefined,
   name: string,
-): Result<TopicView, Refusal> {
+): Result<HeldTopic, Refusal> {
   const refusal = topicRefusal(grant, name);
   if (refusal !== undefined) return fail(refusal);
-  const topic = services.broker.topic(name);
+  const topic = holdTopic(services, name);
   return topic === undefined ? fail(noTopic(name)) : succeed(topic);
 }
 
@@ -98,7 +83,7 @@ export function findReadable(
   grant: Grant | undefined,
   name: string,
   partition: number,
-): Result<TopicView | undefined, Refusal> {
+): Result<HeldTopic | undefined, Refusal> {
   const topic = findTopic(services, grant, name);
   if (!topic.ok) return topic.error.code === "topic_not_found" ? succeed(undefined) : topic;
   const elsewhere = recordsGate(services, topic.value);

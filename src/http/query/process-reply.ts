@@ -1,12 +1,11 @@
 // Answers a query, join or SQL request through a child process: sends the process the records that it asks for, and relays its reply.
 
-import type { TopicView } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { fail, type Result } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../queries/mod.ts";
 import { putSlice } from "../../queries/mod.ts";
-import { readChunk, readGate } from "../../serving/mod.ts";
+import { type HeldTopic, outcomeOf, readChunk, readGate } from "../../serving/mod.ts";
 import { PieceReply } from "../reply/piece-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -40,7 +39,7 @@ export interface ProcessRequest
   extends Pick<Query, "request" | "details">,
     Partial<Pick<QueryHost, "tables">> {
   /** Returns the topic of the SQL table or query source with this index. */
-  readonly topicOf: (source: number) => TopicView | undefined;
+  readonly topicOf: (source: number) => HeldTopic | undefined;
 }
 
 /** The options for running one request in a query process. */
@@ -85,21 +84,17 @@ async function run(
   }
   const gate = readGate(services);
   if (gate !== undefined) return reply.fail(gate);
-  const { broker } = services;
-  // After a re-sync, the node lacks topics and records until it is ready again.
-  const resyncGate = (): Refusal | undefined =>
-    services.broker === broker ? undefined : readGate(services);
   const opened = await open();
   if (!opened.ok) return reply.fail(opened.error);
   const { topicOf, tables = noTables, ...query } = opened.value;
   const host: QueryHost = {
-    tables: (names) => {
-      const refusal = resyncGate();
-      return refusal === undefined ? tables(names) : Promise.resolve(fail(refusal));
-    },
-    records: (wanted, into) => {
+    // A refusal, unlike an error, keeps the process, and reaches a client that already has a part of the reply.
+    tables: (names) => outcomeOf(tables(names)).then((found) => (found.ok ? found.value : found)),
+    records: async (wanted, into) => {
       const topic = topicOf(wanted.source);
-      return topic && (resyncGate() ?? readChunk(services, topic, wanted, { into, put: putSlice }));
+      if (topic === undefined) return undefined;
+      const read = await outcomeOf(readChunk(services, topic, wanted, { into, put: putSlice }));
+      return read.ok ? undefined : read.error;
     },
     send: (piece, { covers }) => reply.send(piece, headersOf(covers)),
   };

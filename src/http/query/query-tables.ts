@@ -1,6 +1,5 @@
 // Finds the topics that an SQL statement reads, and the offset ranges to load from them.
 
-import type { TopicView } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
@@ -10,11 +9,11 @@ import {
   type Counted,
   findTopic,
   type Grant,
+  HeldTopic,
   limitRanges,
   noTopic,
-  offsetsSince,
-  overtakenGate,
   partitionsOf,
+  readGate,
   recordsGate,
   sinceOf,
   timeAt,
@@ -28,7 +27,7 @@ const ROW_BYTES = 32;
 
 /** A topic that an SQL statement reads as a table. */
 export interface Table {
-  readonly topic: TopicView;
+  readonly topic: HeldTopic;
   readonly source: TableSource;
 }
 
@@ -39,7 +38,6 @@ export async function findTables(
   query: SqlQuery,
   names: readonly string[],
 ): Promise<Result<readonly Table[], Refusal>> {
-  const { broker } = services;
   const tables: Table[] = [];
   for (const name of names) {
     const topic = topicOf(services, grant, query, name);
@@ -48,8 +46,6 @@ export async function findTables(
     if (elsewhere !== undefined) return fail(elsewhere);
     const source = await sourceOf(services, topic.value, query, name);
     if (!source.ok) return source;
-    const overtaken = overtakenGate(services, broker, topic.value);
-    if (overtaken !== undefined) return fail(overtaken);
     tables.push({ topic: topic.value, source: source.value });
   }
   return succeed(tables);
@@ -70,13 +66,17 @@ function topicOf(
   grant: Grant | undefined,
   { tables, sql }: SqlQuery,
   name: string,
-): Result<TopicView, Refusal> {
+): Result<HeldTopic, Refusal> {
+  // During a re-sync, every topic would seem to be missing.
+  const gate = readGate(services);
+  if (gate !== undefined) return fail(gate);
   const named = entryOf(tables, name);
   if (named !== undefined) return findTopic(services, grant, named.topic);
   const found = Iterator.from(services.broker.topics())
     .filter(
       (topic) => isSameName(topic.name, name) && topicRefusal(grant, topic.name) === undefined,
     )
+    .map((topic) => new HeldTopic(services, topic))
     .toArray();
   const [topic, another] = found;
   if (topic === undefined) return fail(topicRefusal(grant, name) ?? noTopic(name));
@@ -102,7 +102,7 @@ interface Part extends PartitionRange {
 
 async function sourceOf(
   services: HttpServices,
-  topic: TopicView,
+  topic: HeldTopic,
   query: SqlQuery,
   name: string,
 ): Promise<Result<TableSource, Refusal>> {
@@ -111,7 +111,7 @@ async function sourceOf(
   if (!wanted.ok) return wanted;
   const recordsMax = query.records_max ?? limits.SQL_RECORDS_DEFAULT;
   // If the SQL request has offsets, read from there on, so that the next request can continue. Otherwise read the newest records.
-  const parts = await limitRanges(services, topic.id, wanted.value, {
+  const parts = await limitRanges({ topic, reading: services.reading }, wanted.value, {
     recordsMax,
     isNewest: offsets === undefined,
   });
@@ -119,7 +119,7 @@ async function sourceOf(
   let sinceMs: number | undefined;
   for (const [i, { partition, from }] of parts.entries())
     if (from !== wanted.value[i]?.from)
-      sinceMs = Math.max(sinceMs ?? 0, (await timeAt(services, topic.id, partition, from)) ?? 0);
+      sinceMs = Math.max(sinceMs ?? 0, (await timeAt(services, topic, partition, from)) ?? 0);
   const decode = entryOf(query.tables, name)?.decode;
   return succeed({
     ranges: parts.map(({ partition, from, to }) => ({ partition, from, to })),
@@ -135,7 +135,7 @@ async function sourceOf(
 /** The offset ranges that an SQL request selects in a topic, before the record limit is applied. */
 async function partsOf(
   services: HttpServices,
-  topic: TopicView,
+  topic: HeldTopic,
   query: SqlQuery,
   offsets: readonly number[] | undefined,
   name: string,
@@ -150,19 +150,17 @@ async function partsOf(
     );
   const since = sinceOf(services, query);
   if (!since.ok) return since;
-  const { broker, config } = services;
   // A node that lags would answer with offsets below those asked for, and the client would read records twice.
-  if (offsets?.some((offset, at) => offset > broker.partition(topic.id, at).nextOffset)) {
-    const confirmed = await broker.readBarrier(config.writeTimeoutMs);
+  if (offsets?.some((offset, at) => offset > topic.partition(at).nextOffset)) {
+    const confirmed = await topic.broker.readBarrier(services.config.writeTimeoutMs);
     if (!confirmed.ok) return confirmed;
   }
   const partitions = partitionsOf(topic, undefined);
   const firsts =
-    offsets ??
-    (since.value === undefined ? [] : await offsetsSince(services, topic, partitions, since.value));
+    offsets ?? (since.value === undefined ? [] : await topic.offsetsSince(partitions, since.value));
   return succeed(
     partitions.map((partition) => {
-      const readable = broker.partition(topic.id, partition);
+      const readable = topic.partition(partition);
       const { startOffset, nextOffset } = readable;
       const from = Math.min(Math.max(firsts[partition] ?? 0, startOffset), nextOffset);
       return { ...readable, partition, from, to: nextOffset };

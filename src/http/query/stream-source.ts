@@ -1,25 +1,18 @@
 // Finds the records of a query or of one side of a join: topic, partitions and first offsets.
 
-import type { TopicView } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import type { StreamSource } from "../../queries/mod.ts";
-import {
-  findReadable,
-  offsetsSince,
-  overtakenGate,
-  partitionsOf,
-  sinceOf,
-} from "../../serving/mod.ts";
+import { findReadable, type HeldTopic, partitionsOf, sinceOf } from "../../serving/mod.ts";
 import type { Call } from "../route.ts";
 import type { SourceRequest } from "../schemas/stream-source.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The resolved input of a query or join. `topic` is undefined when the topic does not exist yet. */
 export interface OpenSource {
-  readonly topic: TopicView | undefined;
+  readonly topic: HeldTopic | undefined;
   readonly source: StreamSource;
 }
 
@@ -52,17 +45,13 @@ export async function openSource(
     offset: offset === undefined ? undefined : 0,
   });
   if (!since.ok) return since;
-  const { broker } = services;
   const starts =
     topic === undefined || since.value === undefined
       ? offset
-      : await offsetsSince(services, topic, partitions, since.value);
-  const overtaken = overtakenGate(services, broker, topic);
-  if (overtaken !== undefined) return fail(overtaken);
-  const readable = partitions.map((number) => broker.partition(topic?.id ?? 0, number));
+      : await topic.offsetsSince(partitions, since.value);
   const ranges = partitions.map((number, i) => {
-    const { startOffset = 0, nextOffset = 0 } = readable[i] ?? {};
-    const asked = offsetAt(starts, i) ?? committedEnd(services, topic, number, group) ?? 0;
+    const { startOffset = 0, nextOffset = 0 } = topic?.partition(number) ?? {};
+    const asked = offsetAt(starts, i) ?? committedEnd(topic, number, group) ?? 0;
     return { partition: number, from: Math.max(asked, startOffset), to: nextOffset };
   });
   return succeed({
@@ -93,14 +82,11 @@ function offsetAt(
 
 /** The offset after the last offset that a consumer group has committed. */
 function committedEnd(
-  { broker }: HttpServices,
-  topic: TopicView | undefined,
+  topic: HeldTopic | undefined,
   partition: number,
   group: string | undefined,
 ): number | undefined {
   const committed =
-    group === undefined || topic === undefined
-      ? undefined
-      : broker.committedOffset(topic.id, partition, group);
+    group === undefined ? undefined : topic?.broker.committedOffset(topic.id, partition, group);
   return committed === undefined ? undefined : committed + 1;
 }

@@ -1,9 +1,9 @@
 // Describes consumer groups for HTTP replies: their committed offsets, and their lag in records and in time.
 
-import type { BrokerApi, TopicView } from "../../broker/mod.ts";
+import type { BrokerApi } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { encodeText } from "../../lib/bytes.ts";
-import { localTimeAt } from "../../serving/mod.ts";
+import { HeldTopic, localTimeAt, Overtaken, outcomeOf } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The committed offset of one consumer group in one partition, as HTTP replies show it. */
@@ -23,17 +23,17 @@ const shownOffset = (committedOffset: number): number | null =>
  * @returns `nextAfter` is the start of the next page; null after the last page.
  */
 export function groupsOf(
-  broker: BrokerApi,
-  topic: TopicView,
+  topic: HeldTopic,
   { after, limit }: { readonly after?: string | undefined; readonly limit: number },
 ): { readonly groups: readonly ShownOffset[]; readonly nextAfter: string | null } {
+  const { broker } = topic;
   const groups: ShownOffset[] = [];
   for (let last = after; ; ) {
     const group = nextGroup(broker, topic.id, last);
     if (group === undefined) return { groups, nextAfter: null };
     if (groups.length >= limit && last !== undefined) return { groups, nextAfter: last };
     for (const [partition, committed] of broker.groupOffsets(topic.id, group).entries()) {
-      const lag = lagOf(broker.partition(topic.id, partition), committed ?? -1);
+      const lag = lagOf(topic.partition(partition), committed ?? -1);
       if (committed !== undefined || lag > 0)
         groups.push({ group, partition, committed_offset: shownOffset(committed ?? -1), lag });
     }
@@ -59,17 +59,17 @@ interface ShownGroup {
 /** Describes a consumer group in every partition of its topic. Reads the oldest uncommitted record of each partition with lag. */
 export async function showGroup(
   services: HttpServices,
-  topic: TopicView,
+  topic: HeldTopic,
   group: string,
 ): Promise<ShownGroup> {
-  const { broker } = services;
+  const { broker } = topic;
   const nowMs = broker.now();
   const partitions = [];
   for (const [partition, committed = -1] of broker.groupOffsets(topic.id, group).entries()) {
-    const range = broker.partition(topic.id, partition);
+    const range = topic.partition(partition);
     const lag = lagOf(range, committed);
     const timeMs =
-      lag === 0 ? nowMs : await localTimeAt(services, topic.id, partition, range.nextOffset - lag);
+      lag === 0 ? nowMs : await localTimeAt(services, topic, partition, range.nextOffset - lag);
     partitions.push({
       partition,
       committed_offset: shownOffset(committed),
@@ -112,7 +112,6 @@ export const inByteOrder = (left: string, right: string): number =>
 
 /** A consumer group or work queue in the listing of all groups. */
 interface ListedGroup {
-  readonly topic: TopicView;
   readonly group: string;
   /** Set if the group is a work queue: the number of its unread and unsettled messages. */
   readonly queueLag?: number;
@@ -120,26 +119,22 @@ interface ListedGroup {
 
 /** The groups of a topic whose names sort after the given name, in order. @param others Groups that may have no committed offset. */
 function* groupsAfter(
-  broker: BrokerApi,
-  name: string,
+  topic: HeldTopic,
   after: string | undefined,
-  others: readonly Omit<ListedGroup, "topic">[],
+  others: readonly ListedGroup[],
 ): Iterable<ListedGroup> {
   const left = others
     .filter(({ group }) => after === undefined || inByteOrder(group, after) > 0)
     .sort((one, other) => inByteOrder(one.group, other.group));
   for (let last = after; ; ) {
-    // The topic may have been deleted since the previous consumer group was listed.
-    const topic = broker.topic(name);
-    if (topic === undefined) return;
-    const group = nextGroup(broker, topic.id, last);
+    const group = nextGroup(topic.broker, topic.id, last);
     for (let [other] = left; other !== undefined; [other] = left) {
       if (group !== undefined && inByteOrder(group, other.group) < 0) break;
       left.shift();
-      if (other.group !== group) yield { topic, ...other };
+      if (other.group !== group) yield other;
     }
     if (group === undefined) return;
-    yield { topic, group };
+    yield { group };
     last = group;
   }
 }
@@ -179,34 +174,39 @@ export async function listGroups(
 }> {
   const slash = from?.indexOf("/") ?? -1;
   const [firstTopic, firstGroup] = [from?.slice(0, slash), from?.slice(slash + 1)];
-  const names = Array.from(services.broker.topics(), ({ name }) => name)
-    .filter((name) => covers(name) && (firstTopic === undefined || name >= firstTopic))
-    .sort();
-  const groups: (ShownGroup | ShownQueue)[] = [];
   const { broker } = services;
+  const topics = Array.from(broker.topics())
+    .filter(({ name }) => covers(name) && (firstTopic === undefined || name >= firstTopic))
+    .sort((one, other) => (one.name < other.name ? -1 : 1))
+    .map((topic) => new HeldTopic(services, topic));
+  const groups: (ShownGroup | ShownQueue)[] = [];
   const joined = Map.groupBy(hasMembers ? broker.groupMembers.groups() : [], (one) => one.topicId);
   let partitions = 0;
-  for (const name of names) {
+  /** Resolves to whether the page has room for all groups of the topic. */
+  const add = async (topic: HeldTopic): Promise<boolean> => {
+    const { id, name } = topic;
     const after = name === firstTopic ? firstGroup : undefined;
-    const id = broker.topic(name)?.id ?? 0;
-    const queues = Array.from(hasQueues ? broker.queues.backlogs(id) : []);
+    const queues = Array.from(hasQueues ? topic.broker.queues.backlogs(id) : []);
     const others = [
       ...queues.map(({ group, lag }) => ({ group, queueLag: lag })),
       ...(joined.get(id) ?? []),
     ];
-    for (const { topic, group, queueLag: lag } of groupsAfter(broker, name, after, others)) {
-      const previous = groups.at(-1);
-      if (groups.length === limit || partitions >= limits.GROUP_LIST_MAX)
-        return { groups, nextAfter: `${previous?.topic}/${previous?.group}` };
-      const members = hasMembers ? membersOf(broker, topic.id, group) : {};
-      if (lag === undefined) {
-        const shown = await showGroup(services, topic, group);
-        // A topic that was deleted meanwhile has shown no lag in its remaining partitions.
-        if (broker.topic(name)?.id !== topic.id) break;
-        groups.push({ ...shown, ...members });
-      } else groups.push({ topic: name, group, mode: "queue", lag });
+    for (const { group, queueLag: lag } of groupsAfter(topic, after, others)) {
+      if (groups.length === limit || partitions >= limits.GROUP_LIST_MAX) return false;
+      const members = hasMembers ? membersOf(topic.broker, id, group) : {};
+      if (lag === undefined)
+        groups.push({ ...(await showGroup(services, topic, group)), ...members });
+      else groups.push({ topic: name, group, mode: "queue", lag });
       partitions += topic.partitions;
     }
+    return true;
+  };
+  for (const topic of topics) {
+    const added = await outcomeOf(add(topic));
+    // A topic that is deleted meanwhile is left out.
+    if (!added.ok && added.error.code !== "topic_not_found") throw new Overtaken(added.error);
+    const last = groups.at(-1);
+    if (added.ok && !added.value) return { groups, nextAfter: `${last?.topic}/${last?.group}` };
   }
   return { groups, nextAfter: null };
 }

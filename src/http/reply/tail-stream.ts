@@ -1,13 +1,21 @@
 // Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
 
-import type { RecordBatch, TopicView } from "../../broker/mod.ts";
+import type { RecordBatch } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { assert } from "../../lib/assert.ts";
 import { DamagedRecords } from "../../lib/fatal.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
-import type { ErrorCode } from "../../model/errors.ts";
+import type { ErrorCode, Refusal } from "../../model/errors.ts";
 import { RecordCursor } from "../../model/record.ts";
-import { ColdPartitions, partitionsOf, readGate, recordsGate } from "../../serving/mod.ts";
+import {
+  ColdPartitions,
+  type HeldTopic,
+  holdTopic,
+  outcomeOf,
+  partitionsOf,
+  readGate,
+  recordsGate,
+} from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
 import { type NextPiece, StreamEnd, type StreamSource } from "./live-stream.ts";
@@ -30,7 +38,7 @@ export interface TailRequest {
 /** The topic and offsets at which a tail (streaming read) starts. */
 export interface TailStart {
   /** The topic whose records are streamed. Undefined: the topic does not exist yet, and will be read from its first record on. */
-  readonly topic: TopicView | undefined;
+  readonly topic: HeldTopic | undefined;
   /** The first offset to stream from each partition. */
   readonly offsets: readonly number[];
 }
@@ -43,6 +51,10 @@ const TOPIC_DELETED = "topic_deleted";
 /** The event id that resumes at the first record of every partition. */
 const FROM_FIRST = "-1";
 
+/** The reason with which a stream ends when its topic cannot be read any more. */
+const reasonOf = ({ code }: Refusal): string =>
+  code === "topic_not_found" ? TOPIC_DELETED : code === "not_ready" ? code : "not_leader";
+
 /** Offsets by partition, as requests and event ids state them: `0:5,1:0`. */
 const offsetsText = (offsets: readonly number[]): string =>
   offsets.map((offset, partition) => `${partition}:${offset}`).join();
@@ -50,24 +62,23 @@ const offsetsText = (offsets: readonly number[]): string =>
 /** Produces the stream for one client that tails a topic or one of its partitions. */
 export class TailSource implements StreamSource {
   readonly #services: HttpServices;
-  /** The broker whose log is streamed. A re-sync replaces the node's broker. */
-  readonly #broker: HttpServices["broker"];
   readonly #request: TailRequest;
   /** The topic whose records are streamed; undefined until the topic exists. */
-  #topic: TopicView | undefined;
+  #topic: HeldTopic | undefined;
   /** The next offset to stream from each partition. */
   #offsets: number[];
   /** Index in `#offsets` of the next partition to read, in round-robin order. */
   #turn = 0;
-  readonly #cold: ColdPartitions;
+  readonly #cold = new ColdPartitions();
+  /** Whether an offset was past the end of its partition, when the topic could last be asked. */
+  #isPastEnd = false;
 
   constructor(services: HttpServices, request: TailRequest, { topic, offsets }: TailStart) {
     this.#services = services;
-    this.#broker = services.broker;
     this.#request = request;
     this.#topic = topic;
     this.#offsets = [...offsets];
-    this.#cold = new ColdPartitions(services.broker);
+    this.#position();
   }
 
   get hello(): Uint8Array {
@@ -82,12 +93,13 @@ export class TailSource implements StreamSource {
   #position(): string | undefined {
     const topic = this.#topic;
     if (topic === undefined) return FROM_FIRST;
-    const broker = this.#broker;
-    const { name, partition } = this.#request;
-    if (broker.topic(name)?.id !== topic.id) return undefined;
-    const isPastEnd = (offset: number, part: number): boolean =>
-      offset > broker.partition(topic.id, this.#partitionOf(part)).nextOffset;
-    if (this.#offsets.some(isPastEnd)) return undefined;
+    const { refusal } = topic;
+    if (refusal === undefined)
+      this.#isPastEnd = this.#offsets.some(
+        (offset, part) => offset > topic.partition(this.#partitionOf(part)).nextOffset,
+      );
+    if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
+    const { partition } = this.#request;
     return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
   }
 
@@ -105,6 +117,11 @@ export class TailSource implements StreamSource {
   }
 
   async next(): Promise<NextPiece> {
+    const piece = await outcomeOf(this.#next());
+    return piece.ok ? piece.value : this.end(reasonOf(piece.error));
+  }
+
+  async #next(): Promise<NextPiece> {
     const reason = this.#reasonToEnd();
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
@@ -119,16 +136,16 @@ export class TailSource implements StreamSource {
   }
 
   /** The next partition that has records to stream, as an index in `#offsets`. `removed`: the partition's next record was deleted. */
-  #nextPart(topic: TopicView): number | undefined | "removed" {
+  #nextPart(topic: HeldTopic): number | undefined | "removed" {
     const { length } = this.#offsets;
     // A partition that has left the packs makes room for one that was passed over, so there is a second round.
     const looks = this.#cold.isEmpty ? length : 2 * length;
     for (let i = 0; i < looks; i++) {
       const part = (this.#turn + i) % length;
       const offset = this.#offsets[part] as number;
-      const range = this.#services.broker.partition(topic.id, this.#partitionOf(part));
+      const range = topic.partition(this.#partitionOf(part));
       if (offset < range.startOffset) return "removed";
-      if (this.#cold.isWaiting(topic.id, this.#partitionOf(part), offset)) continue;
+      if (this.#cold.isWaiting(topic, this.#partitionOf(part), offset)) continue;
       if (offset < range.nextOffset) return part;
     }
     return undefined;
@@ -139,7 +156,7 @@ export class TailSource implements StreamSource {
   }
 
   /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
-  async #read(topic: TopicView, part: number): Promise<Uint8Array | undefined | ErrorCode> {
+  async #read(topic: HeldTopic, part: number): Promise<Uint8Array | undefined | ErrorCode> {
     try {
       return await this.#services.reading.run(() => this.#piece(topic, part));
     } catch (error) {
@@ -153,23 +170,23 @@ export class TailSource implements StreamSource {
   #reasonToEnd(): string | undefined {
     const services = this.#services;
     const { name, partition } = this.#request;
-    // During a re-sync every topic seems deleted, and the client would read it again from its start.
-    if (services.broker !== this.#broker) return "not_ready";
-    const found = services.broker.topic(name);
     if (this.#topic === undefined) {
       if (services.lifecycle.isStopping) return "stopping";
       if (readGate(services) !== undefined) return "not_ready";
+      const found = holdTopic(services, name);
       if (found === undefined) return undefined;
       if (partition !== undefined && partition >= found.partitions) return "partition_not_found";
       this.#topic = found;
       this.#offsets = [];
     }
-    if (found?.id !== this.#topic.id) return TOPIC_DELETED;
+    const topic = this.#topic;
+    const refusal = topic.refusal ?? recordsGate(services, topic);
+    if (services.lifecycle.isStopping && refusal?.code !== "topic_not_found") return "stopping";
+    if (refusal !== undefined) return reasonOf(refusal);
     // Partitions that are new to this stream, because the topic was created or extended, are read from their first record on.
-    for (const added of partitionsOf(found, partition).slice(this.#offsets.length))
-      this.#offsets.push(services.broker.partition(found.id, added).startOffset);
-    if (services.lifecycle.isStopping) return "stopping";
-    return recordsGate(services, found) === undefined ? undefined : "not_leader";
+    for (const added of partitionsOf(topic, partition).slice(this.#offsets.length))
+      this.#offsets.push(topic.partition(added).startOffset);
+    return undefined;
   }
 
   end(reason: string): StreamEnd {
@@ -181,35 +198,34 @@ export class TailSource implements StreamSource {
   subscribe(wake: () => void): () => void {
     const { broker } = this.#services;
     const { name, partition } = this.#request;
-    if (this.#topic === undefined) return broker.onTopic(name, wake);
-    const { id } = this.#topic;
+    const topic = this.#topic;
+    if (topic === undefined) return broker.onTopic(name, wake);
     const offset = this.#offsets[0] ?? 0;
     const cancels = [this.#cold.onLoaded(wake)];
-    if (partition === undefined) cancels.push(broker.onAnyRecord(id, wake));
-    else if (!this.#cold.isWaiting(id, partition, offset))
-      cancels.push(broker.onRecords(id, partition, offset, wake));
+    if (partition === undefined) cancels.push(broker.onAnyRecord(topic.id, wake));
+    else if (!this.#cold.isWaiting(topic, partition, offset))
+      cancels.push(topic.onRecords(partition, offset, wake));
     return () => {
       for (const cancel of cancels) cancel();
     };
   }
 
   /** Builds the next chunk of a record stream, starting with the partition at index `part`; undefined when there are no records. */
-  #piece(topic: TopicView, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+  #piece(topic: HeldTopic, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
     return this.#fill(topic, writer, part);
   }
 
   /** Fills a chunk of the stream with records, one partition after the other. */
   #fill(
-    topic: TopicView,
+    topic: HeldTopic,
     writer: RecordWriter,
     first: number,
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     for (let part = first; ; ) {
       const partition = this.#partitionOf(part);
       const before = this.#offsets[part] as number;
-      const batch = this.#cold.read({
-        topicId: topic.id,
+      const batch = this.#cold.read(topic, {
         partition,
         offset: before,
         maxRecords: limits.TAIL_RECORDS_MAX,
@@ -239,7 +255,7 @@ export class TailSource implements StreamSource {
 
   /** Writes a partition's records into the stream's chunk. Returns the partition to continue with; undefined when the chunk is complete. */
   #append(
-    topic: TopicView,
+    topic: HeldTopic,
     writer: RecordWriter,
     batch: RecordBatch,
     part: number,

@@ -5,14 +5,7 @@ import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { unitWarnings } from "../../lib/time-number.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import {
-  findTopic,
-  offsetsSince,
-  overtakenGate,
-  partitionsOf,
-  readGate,
-  topicRefusal,
-} from "../../serving/mod.ts";
+import { findTopic, partitionsOf, readGate, topicRefusal } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { isDryRunUrl } from "../guards.ts";
 import { groupsOf, listGroups, membersOf, showGroup } from "../reply/group-page.ts";
@@ -127,10 +120,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     const covers = (name: string): boolean =>
       (topic === undefined || name === topic) && call.grant?.covers(name) === true;
     const page = { after, limit, hasQueues, hasMembers };
-    const { broker } = services;
     const { groups, nextAfter } = await listGroups(services, covers, page);
-    const overtaken = overtakenGate(services, broker);
-    if (overtaken !== undefined) return fail(overtaken);
     return largeJsonReply(services, { ok: true, groups, next_after: nextAfter });
   }),
   guarded(services, LIST, (call) => {
@@ -141,7 +131,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     const topic = findTopic(services, call.grant, call.params["topic"] ?? "");
     if (!topic.ok) return topic;
     const { after, limit = limits.GROUP_LIST_MAX } = query.value;
-    const { groups, nextAfter } = groupsOf(services.broker, topic.value, { after, limit });
+    const { groups, nextAfter } = groupsOf(topic.value, { after, limit });
     return largeJsonReply(services, { ok: true, groups, next_after: nextAfter });
   }),
   guarded(services, GET, async (call) => {
@@ -160,10 +150,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     const joined = hasMembers ? membersOf(services.broker, topic.value.id, group) : undefined;
     if (offsets.every((offset) => offset === undefined) && !joined?.members)
       return fail(refuse("not_found", `Topic ${topic.value.name} has no group ${group}`));
-    const { broker } = services;
     const shown = await showGroup(services, topic.value, group);
-    const overtaken = overtakenGate(services, broker, topic.value);
-    if (overtaken !== undefined) return fail(overtaken);
     return largeJsonReply(services, { ok: true, ...shown, ...joined });
   }),
   guarded(services, RESET, (call) =>
@@ -198,12 +185,7 @@ async function reset(
       ? to
       : "offset" in to
         ? to.offset
-        : await offsetsSince(
-            services,
-            topic.value,
-            partitionsOf(topic.value, undefined),
-            to.time_ms,
-          );
+        : await topic.value.offsetsSince(partitionsOf(topic.value, undefined), to.time_ms);
   const topicId = typeof target === "object" ? topic.value.id : undefined;
   const request = { ...path.value, topicId, partition, to: target, isDryRun };
   const moved = await services.deadlines.bound(services.broker.resetGroup(request));

@@ -1,7 +1,6 @@
 // Routes that page and search the messages of a topic by time, and that show one message. They involve no consumer group.
 
 import type { InferOutput } from "valibot";
-import type { TopicView } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { sameBytes } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -13,9 +12,8 @@ import { decodeHeaders, type RecordCursor } from "../../model/record.ts";
 import {
   browse,
   findReadable,
+  type HeldTopic,
   noTopic,
-  offsetsSince,
-  overtakenGate,
   type Position,
   partitionsOf,
   readGate,
@@ -70,7 +68,7 @@ export const messageRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, GET, (call) => get(services, call)),
 ];
 
-function topicOf(services: HttpServices, call: Call, partition = 0): Result<TopicView, Refusal> {
+function topicOf(services: HttpServices, call: Call, partition = 0): Result<HeldTopic, Refusal> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
   if (!services.replyMemory.hasRoom()) return fail(services.replyMemory.overloaded());
@@ -86,16 +84,14 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const query = checked.value;
   const topic = topicOf(services, call, query.partition);
   if (!topic.ok) return topic;
-  const { broker } = services;
-  const from = await startOf(services, topic.value, query);
+  const from = await startOf(topic.value, query);
   if (!from.ok) return from;
-  const { id: topicId } = topic.value;
   const isBackward = query.order !== "oldest";
   const matches = filterOf(query);
   const untilMs = performance.now() + limits.BROWSE_MS_MAX;
   const held = services.replyMemory.hold(0, () => undefined);
-  const { items, to, reachedMs } = await browse(services, {
-    topicId,
+  const source = { topic: topic.value, reading: services.reading };
+  const { items, to, reachedMs } = await browse(source, {
     from: from.value,
     isBackward,
     limit: query.limit ?? limits.CONSUME_RECORDS_DEFAULT,
@@ -112,23 +108,21 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
       performance.now() > untilMs ||
       !services.replyMemory.hasRoom(),
   }).finally(held.release);
-  const overtaken = overtakenGate(services, broker, topic.value);
-  if (overtaken !== undefined) return fail(overtaken);
   const [older, newer] = isBackward ? [to, from.value] : [from.value, to];
   return largeJsonReply(services, {
     ok: true,
     messages: items,
     count: items.length,
-    ...boundsOf(services, topicId, older, newer),
+    ...boundsOf(topic.value, older, newer),
     searched_to_ms: reachedMs ?? null,
   });
 }
 
 /** The members of a reply that say where its page lies in the topic. */
-function boundsOf({ broker }: HttpServices, topicId: number, older: Position, newer: Position) {
+function boundsOf(topic: HeldTopic, older: Position, newer: Position) {
   const counts = { older: 0, newer: 0, searched: 0 };
   for (const [partition, low] of older) {
-    const { startOffset, nextOffset } = broker.partition(topicId, partition);
+    const { startOffset, nextOffset } = topic.partition(partition);
     const within = (offset = 0): number => Math.min(Math.max(offset, startOffset), nextOffset);
     counts.older += within(low) - startOffset;
     counts.searched += within(newer.get(partition)) - within(low);
@@ -136,14 +130,16 @@ function boundsOf({ broker }: HttpServices, topicId: number, older: Position, ne
   }
   const length = Math.max(...older.keys()) + 1;
   const textOf = (position: Position): string =>
-    cursorText({ topicId, offsets: Array.from({ length }, (_, at) => position.get(at) ?? 0) });
+    cursorText({
+      topicId: topic.id,
+      offsets: Array.from({ length }, (_, at) => position.get(at) ?? 0),
+    });
   return { older_cursor: textOf(older), newer_cursor: textOf(newer), ...counts };
 }
 
 /** Where a page begins. A message at the requested time or offset belongs to the page in both directions. */
 async function startOf(
-  services: HttpServices,
-  topic: TopicView,
+  topic: HeldTopic,
   { order, cursor, time, offset, partition }: Query,
 ): Promise<Result<Position, Refusal>> {
   if ([cursor, time, offset].filter((given) => given !== undefined).length > 1)
@@ -162,17 +158,16 @@ async function startOf(
         "belongs to another topic, or to a deleted one",
       ),
     );
-  const { broker } = services;
   const partitions = partitionsOf(topic, partition);
   const past = order === "oldest" ? 0 : 1;
   const timed =
     time === undefined
       ? undefined
-      : await offsetsSince(services, topic, partitions, resolveTime(time, broker.now()) + past);
+      : await topic.offsetsSince(partitions, resolveTime(time, topic.broker.now()) + past);
   const offsetOf = (at: number, i: number): number => {
     // A cursor may be ahead of a follower. It stays, or the next page would repeat messages.
     if (cursor !== undefined) return cursor.offsets[at] ?? 0;
-    const { nextOffset } = broker.partition(topic.id, at);
+    const { nextOffset } = topic.partition(at);
     return (
       timed?.[i] ?? (offset === undefined ? past * nextOffset : Math.min(offset + past, nextOffset))
     );
@@ -188,9 +183,8 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   const { partition, offset } = path.value;
   const topic = topicOf(services, call, partition);
   if (!topic.ok) return topic;
-  const { broker } = services;
-  const { items } = await browse(services, {
-    topicId: topic.value.id,
+  const source = { topic: topic.value, reading: services.reading };
+  const { items } = await browse(source, {
     from: new Map([[partition, offset]]),
     isBackward: false,
     limit: 1,
@@ -203,11 +197,10 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   const [message] = items;
   return message === undefined
     ? fail(
-        overtakenGate(services, broker, topic.value) ??
-          refuse(
-            "not_found",
-            `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
-          ),
+        refuse(
+          "not_found",
+          `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
+        ),
       )
     : largeJsonReply(services, { ok: true, message });
 }

@@ -1,14 +1,14 @@
 // The HTTP routes for tails: streaming reads of one or all partitions of a topic.
 
 import type { InferOutput } from "valibot";
-import type { TopicView } from "../../broker/mod.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import {
   findReadable,
+  type HeldTopic,
   offsetRemoved,
-  offsetsSince,
+  outcomeOf,
   partitionsOf,
   readGate,
   sinceOf,
@@ -192,11 +192,10 @@ async function wantedOf(
   const topic = found?.ok === true ? found.value : undefined;
   if (since.value === undefined || topic === undefined) return succeed(asked);
   const partitions = partitionsOf(topic, path.partition);
-  const first = await offsetsSince(services, topic, partitions, since.value);
+  const first = await outcomeOf(topic.offsetsSince(partitions, since.value));
+  if (first.ok) return succeed({ ...asked, offsetOf: (at) => first.value[partitions.indexOf(at)] });
   // The offsets mean nothing in a new topic of the same name, which is read from its first record.
-  if (services.broker.topic(path.topic)?.id !== topic.id)
-    return succeed({ ...asked, offsetOf: () => -1 });
-  return succeed({ ...asked, offsetOf: (at) => first[partitions.indexOf(at)] });
+  return first.error.code === "topic_not_found" ? succeed({ ...asked, offsetOf: () => -1 }) : first;
 }
 
 /**
@@ -236,7 +235,7 @@ function findStart(
   if (topic === undefined)
     return succeed(isResumed && !isSure ? "unsure" : { topic: undefined, offsets: [] });
   const ranges = partitionsOf(topic, path.partition).map((partition) => {
-    const { startOffset, nextOffset } = services.broker.partition(topic.id, partition);
+    const { startOffset, nextOffset } = topic.partition(partition);
     return { startOffset, nextOffset, wanted: offsetOf(partition) ?? nextOffset };
   });
   if (isResumed && ranges.some(({ wanted, nextOffset }) => wanted > nextOffset))
@@ -251,6 +250,6 @@ function findStart(
 }
 
 const fromStart = (
-  topic: TopicView,
+  topic: HeldTopic,
   ranges: readonly { readonly startOffset: number }[],
 ): TailStart => ({ topic, offsets: ranges.map(({ startOffset }) => startOffset) });

@@ -1,12 +1,14 @@
 // Routes that create, list, configure and delete topics.
 
 import type { InferOutput } from "valibot";
-import { onlyOutcome, type TopicView } from "../../broker/mod.ts";
+import { onlyOutcome } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { RETENTION_ALL_TOPICS } from "../../model/command-codec.ts";
 import {
   findTopic,
+  type HeldTopic,
+  holdTopic,
   newTopicDefaults,
   readGate,
   recordsGate,
@@ -199,40 +201,43 @@ async function listTopics(
   matching: readonly string[],
   { after = "", limit = limits.TOPIC_LIST_MAX, brief }: InferOutput<typeof TopicListQuery>,
 ): Promise<Outcome> {
-  const names = matching.filter((name) => name > after).sort();
-  const { broker, reading } = services;
+  const topics = matching
+    .filter((name) => name > after)
+    .sort()
+    .flatMap((name) => holdTopic(services, name) ?? []);
   const shown: string[] = [];
   let chars = 0;
   let looked = 0;
-  for (const name of names) {
+  for (const topic of topics) {
     if (shown.length === limit || chars > limits.TOPIC_LIST_CHARS_MAX) break;
     looked += 1;
-    const text = await reading.run(() => {
-      // The topic may have been deleted since the listing collected the topic names.
-      const topic = broker.topic(name);
-      return topic && `${describe(services, topic, brief)}}`;
-    });
+    const text = await services.reading.run(() =>
+      // A topic that is deleted meanwhile is left out.
+      topic.refusal?.code === "topic_not_found"
+        ? undefined
+        : `${describe(services, topic, brief)}}`,
+    );
     if (text === undefined) continue;
     shown.push(text);
     chars += text.length;
   }
-  const isTruncated = looked < names.length;
+  const isTruncated = looked < topics.length;
   const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${matching.length}}`;
   return largeTextReply(services, text);
 }
 
 /** Describes a topic as JSON text without the closing brace, so that the caller can append fields. */
-function describe({ broker, monitor }: HttpServices, topic: TopicView, isBrief = false): string {
-  const { id, partitions } = topic;
+function describe({ monitor }: HttpServices, topic: HeldTopic, isBrief = false): string {
+  const { broker, id, partitions } = topic;
   const ranges = Array.from({ length: partitions }, (_, partition) => {
-    const { startOffset, nextOffset, bytes } = broker.partition(id, partition);
+    const { startOffset, nextOffset, bytes } = topic.partition(partition);
     return { partition, start_offset: startOffset, next_offset: nextOffset, bytes };
   });
   const { ttlMs, maxBytes } = broker.retention(id);
   const { partitioner, named } = broker.topicSettings(id);
   const { groups, nextAfter } = isBrief
     ? { groups: [], nextAfter: null }
-    : groupsOf(broker, topic, { limit: limits.TOPIC_GROUPS_SHOWN_MAX });
+    : groupsOf(topic, { limit: limits.TOPIC_GROUPS_SHOWN_MAX });
   const general = broker.retention(RETENTION_ALL_TOPICS);
   const { writes, reads } = monitor.ratesOf(id);
   const text = JSON.stringify({

@@ -32,15 +32,20 @@ interface Open {
 class Caller implements ClientSignal {
   readonly signal = this;
   aborted = false;
-  readonly #listeners: (() => void)[] = [];
+  #listeners: readonly (() => void)[] = [];
 
   addEventListener(_type: "abort", listener: () => void): void {
-    this.#listeners.push(listener);
+    this.#listeners = [...this.#listeners, listener];
+  }
+
+  removeEventListener(_type: "abort", listener: () => void): void {
+    this.#listeners = this.#listeners.filter((other) => other !== listener);
   }
 
   abort(): void {
+    if (this.aborted) return;
     this.aborted = true;
-    for (const listener of this.#listeners.splice(0)) listener();
+    for (const listener of this.#listeners) listener();
   }
 }
 

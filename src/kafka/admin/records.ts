@@ -1,5 +1,6 @@
 // DeleteRecords and DescribeLogDirs: where the partitions begin, and how large they are.
 
+import { HeldTopic } from "../../serving/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { catchUp } from "../locate.ts";
@@ -34,7 +35,7 @@ async function deleteBefore(
   const topic = topicWith(call.broker, name, partition);
   if (topic === undefined) return { error: CODE.unknownTopicOrPartition };
   if (call.broker.topicSettings(topic.id).isKept) return { error: CODE.policyViolation };
-  const { startOffset, nextOffset } = call.broker.partition(topic.id, partition);
+  const { startOffset, nextOffset } = new HeldTopic(call.serving, topic).partition(partition);
   if (offset < AT_END || offset > nextOffset) return { error: CODE.offsetOutOfRange };
   const beforeOffset = offset === AT_END ? nextOffset : offset;
   if (beforeOffset <= startOffset) return { startOffset };
@@ -102,18 +103,19 @@ export const DESCRIBE_LOG_DIRS = api({
       usableBytes: since(4, withDefault(-1, int64)),
     }),
   }),
-  handle: ({ topics: asked }, { broker, grant }) => {
+  handle: ({ topics: asked }, { broker, grant, serving }) => {
     const wanted =
       asked && new Map(asked.map(({ name, partitions }) => [name, new Set(partitions)]));
     const topics = [...broker.topics()]
       .filter(
         (topic) => isListed(topic) && grant.covers(topic.name) && (wanted?.has(topic.name) ?? true),
       )
-      .map(({ id, name, partitions }) => ({
-        name,
-        partitions: Array.from({ length: partitions }, (_, index) => index)
-          .filter((index) => wanted?.get(name)?.has(index) ?? true)
-          .map((index) => ({ index, bytes: broker.partition(id, index).bytes })),
+      .map((topic) => new HeldTopic(serving, topic))
+      .map((topic) => ({
+        name: topic.name,
+        partitions: Array.from({ length: topic.partitions }, (_, index) => index)
+          .filter((index) => wanted?.get(topic.name)?.has(index) ?? true)
+          .map((index) => ({ index, bytes: topic.partition(index).bytes })),
       }));
     return { directories: [{ path: DIRECTORY, topics }] };
   },

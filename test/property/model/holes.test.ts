@@ -83,17 +83,17 @@ test("a limit of records counts no holes", async () => {
   await fc.assert(
     fc.asyncProperty(topics, limits, fc.nat(300), async (topic, limit, skipped) => {
       const slices = topic.map((parts) => holeySlice([...parts, 0]));
-      const partition = (_: number, at: number) => ({
+      const partition = (at: number) => ({
         startOffset: 0,
         nextOffset: slices[at]?.count ?? 0,
         bytes: 0,
       });
-      const broker = {
+      const held = {
         partition,
-        topicSettings: () => ({ mayHaveHoles: true }),
+        broker: { topicSettings: () => ({ mayHaveHoles: true }) },
         read: ({ partition: at }: { partition: number }) => ({
           slices: slices.slice(at, at + 1),
-          ...partition(0, at),
+          ...partition(at),
         }),
       };
       const ranges = slices.map(({ count, offsets }, at) => ({
@@ -102,12 +102,12 @@ test("a limit of records counts no holes", async () => {
         to: count,
         offsets,
       }));
-      const services = { broker: broker as never, reading: new ReadTurns(() => false) };
+      const source = { topic: held as never, reading: new ReadTurns(() => false) };
       const countOf = (all: typeof ranges | Readonly<typeof ranges>) =>
         all.flatMap(({ from, to, offsets }) => offsets.filter((at) => at >= from && at < to))
           .length;
 
-      const limited = await limitRanges(services, 1, ranges, limit);
+      const limited = await limitRanges(source, ranges, limit);
 
       if (countOf(ranges) + ranges.length <= limit.recordsMax)
         expect(limited).toMatchObject(ranges);

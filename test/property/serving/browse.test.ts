@@ -64,7 +64,7 @@ function topicOf(
       bytes: bytes ? LARGE : SMALL,
     };
   });
-  const partition = (_: number, at: number) => ({
+  const partition = (at: number) => ({
     startOffset: starts[at] ?? 0,
     nextOffset: ends[at] ?? 0,
     bytes: 0,
@@ -85,13 +85,12 @@ function topicOf(
         }),
       );
     onRead(starts, ends);
-    const batch = { slices, ...partition(0, request.partition) };
+    const batch = { slices, ...partition(request.partition) };
     return world.isSlow ? Promise.resolve(batch) : batch;
   };
-  const source = { broker: { partition, read }, reading: new ReadTurns(() => false) };
+  const source = { topic: { name: "t", partition, read }, reading: new ReadTurns(() => false) };
   const page = (from: Position, isBackward: boolean) =>
     browse(source, {
-      topicId: 0,
       from,
       isBackward,
       limit: world.limit,

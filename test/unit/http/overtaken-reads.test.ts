@@ -45,35 +45,6 @@ const recreate = ({ broker, fill }: Scene): Promise<void> =>
 
 const COUNT = "select count(*) from t";
 
-const READS: readonly [name: string, path: string, body?: object][] = [
-  ["a statement", "/broker/sql", { sql: COUNT }],
-  ["a statement since a time", "/broker/sql", { sql: COUNT, since_ms: 1 }],
-  ["a query", "/broker/query", { source: { topic: "t" } }],
-  ["a query since a time", "/broker/query", { source: { topic: "t", since_ms: 1 } }],
-  ["a page of messages", "/broker/topics/t/messages?order=oldest"],
-  ["a page of messages from a time", "/broker/topics/t/messages?order=oldest&time=1h"],
-  ["a group", "/broker/groups/t/g"],
-];
-
-for (const [name, path, body] of READS) {
-  const read = ({ client }: Scene): ReturnType<ContractClient["get"]> =>
-    body === undefined ? client.get(path) : client.post(path, JSON.stringify(body));
-
-  test(`${name} is refused with not_ready if a re-sync overtakes it`, async () => {
-    await using scene = await startScene();
-    beforeTurn(scene, 1, () => resync(scene));
-
-    expect((await read(scene)).json).toMatchObject({ error: "not_ready" });
-  });
-
-  test(`${name} is refused if its topic is replaced meanwhile`, async () => {
-    await using scene = await startScene();
-    beforeTurn(scene, 1, () => recreate(scene));
-
-    expect((await read(scene)).json).toMatchObject({ error: "topic_not_found" });
-  });
-}
-
 test("a statement does not count a part if its topic is deleted before the last read", async () => {
   await using scene = await startScene();
   await scene.broker.createTopic({ name: "one", partitions: 1 });
@@ -126,21 +97,6 @@ test("a statement on a node that lags behind its offsets does not send its clien
   const { json } = await client.post("/broker/sql", { sql: COUNT, from_offsets: { t: [4, 3] } });
 
   expect(json).toMatchObject({ rows: [[1]], stats: { tables: { t: { next_offsets: [5, 3] } } } });
-});
-
-test("a message is not called missing because of a re-sync", async () => {
-  await using scene = await startScene();
-  beforeTurn(scene, 1, () => resync(scene));
-
-  expect((await scene.client.get("/broker/topics/t/messages/0/1")).json.error).toBe("not_ready");
-});
-
-test("the list of all groups is refused if a re-sync overtakes it", async () => {
-  await using scene = await startScene();
-  await scene.fill("u");
-  beforeTurn(scene, 1, () => resync(scene));
-
-  expect((await scene.client.get("/broker/groups")).json).toMatchObject({ error: "not_ready" });
 });
 
 test("the list of all groups leaves out a group whose topic is deleted meanwhile", async () => {

@@ -105,6 +105,18 @@ describe("services", () => {
     expect(wrong).toEqual([]);
   });
 
+  test("a listener reads a topic's records only through its handle", async () => {
+    const direct = /\bbroker\)?\s*\.(?:read|findTime|partition|isCold|localStart|onRecords)\b/g;
+    const found: string[] = [];
+    for (const file of await filesOf("{serving,http,kafka}/**/*.ts", "src")) {
+      if (file === "serving/held-topic.ts") continue;
+      for (const [call] of codeOf(await textOf(join("src", file))).matchAll(direct))
+        found.push(`${file}: ${call}`);
+    }
+    // A produce asks in the turn in which it has found its topic, and saves the handle's allocation.
+    expect(found).toEqual(["kafka/produce.ts: broker.partition"]);
+  });
+
   test("every module has a mod.ts and a row in ARCHITECTURE.md", async () => {
     const architecture = await textOf("ARCHITECTURE.md");
     for (const module of new Set(

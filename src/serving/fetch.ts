@@ -183,7 +183,7 @@ function lookAt<T>(
     parts.push({ partition, nextOffset: from, endOffset: nextOffset });
   }
   const wanted = { topicId: topic.id, offsets };
-  const waiting = waitForMore(services, poll, wanted, parts, available);
+  const waiting = waitForMore(services, poll, topic, wanted, parts, available);
   if (waiting !== undefined) return waiting;
   if (poll.joined !== undefined) broker.groupMembers.answered(poll.joined.seat);
   const answer = poll.answer({ topic, parts, share });
@@ -214,6 +214,7 @@ function offsetsOf<T>(
 function waitForMore<T>(
   services: ServingParts,
   poll: Poll<T>,
+  topic: HeldTopic,
   wanted: Known,
   parts: readonly PagePart[],
   available: number,
@@ -240,7 +241,7 @@ function waitForMore<T>(
       return broker.onAnyRecord(topicId, wake);
     // With `linger_ms`, wake at the first record, because its arrival starts the linger timeout.
     const more = available === 0 && lingerMs !== undefined ? 1 : wantedRecords;
-    return broker.onRecords(topicId, only.partition, only.nextOffset + more - 1, wake);
+    return topic.onRecords(only.partition, only.nextOffset + more - 1, wake);
   });
 }
 

@@ -55,9 +55,9 @@ test.each(["is opening", "has opened"])(
     await (await ContractClient.connect(synced.url)).post(path, "1\n2\n3\n");
     replaceBroker(node, 1, () => (phase === "is opening" ? WAITING_BROKER : synced.broker));
 
-    const text = await eventsOf(node, "/broker/tail/t/0?offset=0");
+    const text = await eventsOf(node, "/broker/tail/t/0?offset=1");
 
-    expect(text).toEndWith('"value":"2"}\n\nid: 1\nevent: end\ndata: {"reason":"not_ready"}\n\n');
+    expect(text).toEndWith('id: 0\nevent: end\ndata: {"reason":"not_ready"}\n\n');
   },
 );
 

@@ -106,7 +106,10 @@ const valuesIn = (text: string): string => text.match(/old|new/g)?.join() ?? "";
 const values: Summary = (json) => valuesIn(JSON.stringify(json.messages ?? json.message ?? json));
 const sql = (more = {}): Ask => http("/broker/sql", values, { sql: "select * from t", ...more });
 const query = (more = {}): Ask =>
-  http("/broker/query", values, { source: { topic: "t", ...more } });
+  http("/broker/query", values, {
+    source: { topic: "t", ...more },
+    transform: { left_fields: ["v"], emit_rows: 9 },
+  });
 
 /** The values of a tail up to its second record, or the reason of its end. */
 const tail =

@@ -409,13 +409,13 @@ export class Broker {
     return this.replica.state.byId(topicId)?.settings ?? NO_SETTINGS;
   }
 
-  deleteTopic(name: string, topicId?: number): ReturnType<Controls["deleteTopic"]> {
-    const topic = this.replica.state.byName(name);
-    if (topic?.mode !== "rocket") return this.controls.deleteTopic(name, topicId);
+  deleteTopic(wanted: Pick<Topic, "id" | "name">): ReturnType<Controls["deleteTopic"]> {
+    const topic = this.replica.state.byId(wanted.id);
+    if (topic?.mode !== "rocket") return this.controls.deleteTopic(wanted);
     // The records of rocket (in-memory) topics are not in the log, so the broker counts them before it deletes the topic.
     const deletedRecords = this.rocket.recordsOf(topic);
     return this.controls
-      .deleteTopic(name, topicId)
+      .deleteTopic(wanted)
       .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
   }
 

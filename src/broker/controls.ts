@@ -112,15 +112,14 @@ export class Controls {
     this.#next();
   }
 
-  /** Deletes a topic with all its records. @param topicId If set, another topic of that name counts as missing. */
-  deleteTopic(
-    name: string,
-    topicId?: number,
-  ): Promise<Result<{ readonly deletedRecords: number }, Refusal>> {
+  /** Deletes a topic with all its records. A later topic of the same name is not affected. */
+  deleteTopic({
+    id,
+    name,
+  }: Pick<Topic, "id" | "name">): Promise<Result<{ readonly deletedRecords: number }, Refusal>> {
     return this.submit(() => {
-      const topic = this.#replica.state.byName(name);
-      if (topic === undefined || topic.id !== (topicId ?? topic.id))
-        return { answer: fail(noSuchTopic(name)) };
+      const topic = this.#replica.state.byId(id);
+      if (topic === undefined) return { answer: fail(noSuchTopic(name)) };
       // Refuse new records for this topic from now on: they would follow the topic's deletion in the log.
       topic.isBeingDeleted = true;
       return {

@@ -236,14 +236,12 @@ export class Clients {
 
   #delete(node: Node, topic: ShadowTopic): void {
     topic.isBeingDeleted = true;
-    const ask = node.broker.deleteTopic(topic.name);
+    const ask = node.broker.deleteTopic(topic);
     this.#ask(node, `delete ${topic.name} ${topic.id}`, ask, (result) => {
       if (!result.ok) return claim(!topic.isAlive, `Deleting ${topic.name}: ${result.error.code}`);
-      // If the topic was already deleted, this request may have deleted a newer topic with the same name.
-      const gone = topic.isAlive ? topic : this.#shadow.byName(topic.name);
-      claim(gone !== undefined, `Topic ${topic.name} was deleted twice`);
-      gone.isAlive = false;
-      const readable = gone.partitions.reduce(
+      claim(topic.isAlive, `Topic ${topic.name} was deleted twice`);
+      topic.isAlive = false;
+      const readable = topic.partitions.reduce(
         (sum, { records, floor }) => sum + records.length - floor,
         0,
       );
@@ -341,7 +339,7 @@ export class Clients {
     const to = this.#pick(["earliest", "latest", 3] as const);
     const isDryRun = this.#prng.chance(0.2);
     const only = this.#prng.chance(0.5) ? partition : undefined;
-    const request = { topic: name, group, partition: only, to, isDryRun };
+    const request = { topic, group, partition: only, to, isDryRun };
     const what = `reset ${name}/${only} ${group} ${to}`;
     this.#ask(node, what, node.broker.resetGroup(request), (result) => {
       visits.answered += 1;

@@ -42,9 +42,8 @@ interface CommitRequest extends Committer {
 
 /** A request to reset the offsets at which a consumer group continues reading. */
 export interface ResetRequest {
-  readonly topic: string;
-  /** The topic in which the offsets of `to` were found. Another topic of that name counts as missing. */
-  readonly topicId?: number | undefined;
+  /** A later topic of the same name counts as missing. */
+  readonly topic: Pick<Topic, "id" | "name">;
   readonly group: string;
   /** The partition in which the consumer group's offset is reset. Undefined: all partitions. */
   readonly partition: number | undefined;
@@ -244,13 +243,14 @@ export class GroupChanges {
     const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
     if (replica.state.featureLevel < FEATURE.groupReset) return refused(upgradePending("reset"));
-    const topic = replica.state.byName(request.topic);
-    if (topic === undefined || topic.isBeingDeleted || topic.id !== (request.topicId ?? topic.id))
-      return refused(noSuchTopic(request.topic));
+    const topic = replica.state.byId(request.topic.id);
+    if (topic === undefined || topic.isBeingDeleted)
+      return refused(noSuchTopic(request.topic.name));
     const { partition: only, to } = request;
     const partitions = only === undefined ? partitionsOf(topic) : [only];
     const invalid = this.#invalidOf(topic, {
-      ...request,
+      topic: topic.name,
+      group: request.group,
       offsets: partitions.map((partition) => ({ partition, offset: 0 })),
     });
     const refusal =

@@ -186,9 +186,8 @@ async function reset(
       : "offset" in to
         ? to.offset
         : await topic.value.offsetsSince(partitionsOf(topic.value, undefined), to.time_ms);
-  const topicId = typeof target === "object" ? topic.value.id : undefined;
-  const request = { ...path.value, topicId, partition, to: target, isDryRun };
-  const moved = await services.deadlines.bound(services.broker.resetGroup(request));
+  const request = { topic: topic.value, group: path.value.group, partition, to: target, isDryRun };
+  const moved = await services.deadlines.bound(topic.value.broker.resetGroup(request));
   if (!moved.ok) return moved;
   const warnings =
     typeof to === "object" && "time_ms" in to ? unitWarnings("to.time_ms", to.time_ms) : [];

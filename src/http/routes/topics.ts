@@ -179,7 +179,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     const { topic: name = "" } = call.params;
     const topic = findTopic(services, call.grant, name);
     if (!topic.ok) return topic;
-    const deleted = await services.deadlines.bound(services.broker.deleteTopic(name));
+    const deleted = await services.deadlines.bound(services.broker.deleteTopic(topic.value));
     if (!deleted.ok) return deleted;
     return succeed(
       jsonReply({ ok: true, deleted: true, deleted_count: deleted.value.deletedRecords }),

@@ -1,6 +1,7 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Every node has every partition, so replicas and their places are ignored.
 // The reply waits until the change is committed, whatever timeout the client gives.
 
+import type { TopicView } from "../../broker/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import type { TopicRequest } from "../../topics/mod.ts";
 import { api, type Call } from "../api.ts";
@@ -164,14 +165,19 @@ export const CREATE_PARTITIONS = api({
   },
 });
 
-/** @param topicId Set if the client has named the topic by its id. */
-async function deleteTopic(call: Call, name: string, topicId?: number): Promise<Verdict> {
+/** @param byId Set if the client has named the topic by its id. */
+async function deleteTopic(
+  call: Call,
+  name: string,
+  byId: TopicView | undefined,
+): Promise<Verdict> {
   const refusal = call.broker.writeGate();
   if (refusal !== undefined) return verdictOf(refusal);
-  if (topicId === undefined && listedTopic(call.broker, name) === undefined) return UNKNOWN;
-  const deleted = await call.serving.deadlines.bound(call.broker.deleteTopic(name, topicId));
+  const topic = byId ?? listedTopic(call.broker, name);
+  if (topic === undefined) return UNKNOWN;
+  const deleted = await call.serving.deadlines.bound(call.broker.deleteTopic(topic));
   if (deleted.ok) return DONE;
-  const isGone = topicId !== undefined && deleted.error.code === "topic_not_found";
+  const isGone = byId !== undefined && deleted.error.code === "topic_not_found";
   return isGone ? { error: CODE.unknownTopicId } : verdictOf(deleted.error);
 }
 
@@ -203,11 +209,11 @@ export const DELETE_TOPICS = api({
       return name !== undefined && call.grant.covers(name) ? name : null;
     };
     const wanted = [
-      ...names.map((name) => ({ name, id: undefined, topicId: undefined })),
+      ...names.map((name) => ({ name, id: undefined, byId: undefined })),
       ...topics.map(({ name, id }) => ({
         name: name ?? nameOf(id),
         id: id.slice(),
-        topicId: name === null ? withId(id)?.id : undefined,
+        byId: name === null ? withId(id) : undefined,
       })),
     ];
     const check = changeCheck(
@@ -217,12 +223,12 @@ export const DELETE_TOPICS = api({
     const replies = [];
     // After a timeout, the other topics would each wait as long.
     let givenUp: Verdict | undefined = isCurrent ? undefined : { error: CODE.notController };
-    for (const { name, id, topicId } of wanted) {
+    for (const { name, id, byId } of wanted) {
       if (call.signal.aborted) break;
       const verdict =
         name === null
           ? (givenUp ?? { error: CODE.unknownTopicId })
-          : (check(name) ?? givenUp ?? (await deleteTopic(call, name, topicId)));
+          : (check(name) ?? givenUp ?? (await deleteTopic(call, name, byId)));
       if (verdict.error === CODE.requestTimedOut) givenUp = verdict;
       replies.push({ name, id, ...verdict });
     }

@@ -131,7 +131,7 @@ describe("what is alive", () => {
                 break;
               }
               case "delete": {
-                node.good(node.broker.deleteTopic(names.get(topic.id) ?? ""));
+                node.good(node.broker.deleteTopic(node.broker.topic(names.get(topic.id) ?? "")!));
                 const next = fresh();
                 names.set(next.id, `t${made - 1}`);
                 topics[step.topic] = next;

@@ -17,7 +17,7 @@ function written(
     limits: { segmentBytes, slabBytes: 1 << 15, mergeBytesMin },
   });
   node.produce(node.topic("quiet"), "deleted");
-  node.good(node.broker.deleteTopic("quiet"));
+  node.good(node.broker.deleteTopic(node.broker.topic("quiet")!));
   const quiet = node.topic("quiet", 3);
   const busy = node.topic("busy");
   for (let i = 0; i < rounds; i++) {
@@ -28,7 +28,7 @@ function written(
       node.produce(busy, "busy".padEnd(20_000, "."));
   }
   node.good(node.broker.deleteBefore({ topic: "quiet", partition: 0, beforeOffset: 2 }));
-  if (mergeBytesMin === 1) node.good(node.broker.deleteTopic("busy"));
+  if (mergeBytesMin === 1) node.good(node.broker.deleteTopic(node.broker.topic("busy")!));
   node.replica.log.reclaimNow();
   for (let i = 0; i < 5; i++) node.rest();
   return ByteFiles.copyOf(node.disk.files);

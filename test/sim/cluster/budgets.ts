@@ -86,7 +86,7 @@ export class Budgets {
       clients.ask(client, {
         what: `delete ${topic.name}`,
         isRepeatable: true,
-        ask: ({ broker }) => broker?.deleteTopic(topic.name),
+        ask: ({ broker }) => broker?.deleteTopic(topic),
       });
       return;
     }

@@ -402,7 +402,7 @@ export class Clients {
     this.ask(client, {
       what: `delete ${topic.name} ${topic.id}`,
       isRepeatable: false,
-      ask: (node) => node.broker?.deleteTopic(topic.name),
+      ask: (node) => node.broker?.deleteTopic(topic),
       judge: () => claim(!topic.isAlive, `Topic ${topic.id} is said to be deleted`),
     });
   }
@@ -467,7 +467,7 @@ export class Clients {
         if (act === "delete") return broker?.deleteGroup(place);
         return act === "commit"
           ? broker && commitOne(broker, { ...place, partition, offset: 0 })
-          : broker?.resetGroup({ ...place, partition: undefined, to, isDryRun: false });
+          : broker?.resetGroup({ topic, group, partition: undefined, to, isDryRun: false });
       },
     });
   }

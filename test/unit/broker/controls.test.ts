@@ -73,7 +73,7 @@ describe("a topic", () => {
       expect(node.texts(topic, 4)).toEqual(["new"]);
       expect(node.replica.state.partitionCount).toBe(5);
     }
-    node.good(node.broker.deleteTopic("t"));
+    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
     expect(node.replica.state.partitionCount).toBe(0);
   });
 
@@ -99,7 +99,9 @@ describe("a topic", () => {
     node.produce(old, "old", { idempotencyKey: "k" });
     const commit = { topic: "t", group: "g", partition: 0, offset: 0 };
     node.good(commitOne(node.broker, commit));
-    expect(node.good(node.broker.deleteTopic("t"))).toEqual({ deletedRecords: 1 });
+    expect(node.good(node.broker.deleteTopic(node.broker.topic("t")!))).toEqual({
+      deletedRecords: 1,
+    });
     const fresh = node.topic("t");
     node = viaBase(node, other);
 
@@ -114,19 +116,19 @@ describe("a topic", () => {
     const node = SimNode.ready(simDisk());
     const topic = node.topic("t");
     const before = node.send(topic, "before");
-    const deletion = node.broker.deleteTopic("t");
+    const deletion = node.broker.deleteTopic(node.broker.topic("t")!);
 
     expect(node.refusedProduce(topic, "late")).toBe("topic_not_found");
     expect(node.outcome(before)).toMatchObject({ firstOffset: 0 });
     expect(node.good(deletion)).toEqual({ deletedRecords: 1 });
-    expect(node.refusal(node.broker.deleteTopic("t"))).toBe("topic_not_found");
+    expect(node.refusal(node.broker.deleteTopic({ id: topic, name: "t" }))).toBe("topic_not_found");
   });
 
   test("ids are not reused, even if the newest topic was deleted", () => {
     let node = SimNode.ready(simDisk(), SMALL);
     const other = node.topic("other");
     const last = node.topic("last");
-    node.good(node.broker.deleteTopic("last"));
+    node.good(node.broker.deleteTopic(node.broker.topic("last")!));
     node = viaBase(node, other);
 
     expect(node.topic("next")).toBeGreaterThan(last);

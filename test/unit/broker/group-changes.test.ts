@@ -28,7 +28,13 @@ const commit = (node: SimNode, offsets: readonly (readonly [number, number])[]) 
   });
 
 const reset = (node: SimNode, to: "earliest" | "latest" | number | number[], partition?: number) =>
-  node.broker.resetGroup({ topic: "t", group: "g", partition, to, isDryRun: false });
+  node.broker.resetGroup({
+    topic: node.broker.topic("t")!,
+    group: "g",
+    partition,
+    to,
+    isDryRun: false,
+  });
 
 describe("a commit of several partitions", () => {
   test("is a single log entry, and ignores only those offsets that are lower than before", () => {
@@ -135,7 +141,7 @@ describe("a reset", () => {
 
   test("changes nothing as a dry run, and is refused until all members are upgraded", () => {
     const { node, topic } = filled();
-    const place = { topic: "t", group: "g", partition: undefined };
+    const place = { topic: { id: topic, name: "t" }, group: "g", partition: undefined };
     const moved = node.good(node.broker.resetGroup({ ...place, to: "latest", isDryRun: true }));
     expect(moved[0]).toEqual({ partition: 0, committedOffset: 2, previousOffset: undefined });
     expect(committed(node, topic)).toEqual([]);

@@ -60,7 +60,7 @@ test("the memory of thousands of groups is freed when they are deleted", () => {
   expect(groups.size).toBe(50);
   expect(groups.memoryBytes).toBeLessThan(before + 20_000);
 
-  node.good(node.broker.deleteTopic("t"));
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
   node.rest();
   expect(groups.memoryBytes).toBeLessThan(before + 20_000);
 });

@@ -114,7 +114,7 @@ test("producers are known after a crash, from the log and from a base, and go wi
   expect(answers(node, { sequence: 1, count: 2 }, { sequence: 5 })).toEqual([
     ...["again 1", "out_of_sequence"],
   ]);
-  node.good(node.broker.deleteTopic("t"));
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
   expect(node.replica.state.producers.size).toBe(0);
   expect(throughBase(node).replica.state.producers.size).toBe(0);
 });

@@ -103,7 +103,7 @@ describe("a work queue", () => {
   test("keeps a message that it cannot copy, and reports the reason", () => {
     const jobs = new Jobs({ deadLetter: "dead", attemptsMax: 1 });
     jobs.put("poison");
-    jobs.node.good(jobs.node.broker.deleteTopic("dead"));
+    jobs.node.good(jobs.node.broker.deleteTopic(jobs.node.broker.topic("dead")!));
     jobs.lease();
     jobs.node.clock.pass(1001);
     expect(jobs.offsets()).toEqual([]);
@@ -263,7 +263,7 @@ describe("a work queue", () => {
     expect(jobs.node.refusal(commitOne(broker, { ...QUEUE, partition: 0, offset: 0 }))).toBe(
       "wrong_group_mode",
     );
-    jobs.node.good(broker.deleteTopic("jobs"));
+    jobs.node.good(broker.deleteTopic(broker.topic("jobs")!));
     const lease = { ...QUEUE, limit: 1, leaseMs: undefined, isWaiting: true };
     expect(jobs.node.refusal(broker.queues.lease(lease).leased)).toBe("topic_not_found");
     expect(jobs.node.replica.state.queues.size).toBe(0);

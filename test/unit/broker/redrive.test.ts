@@ -59,7 +59,7 @@ test("a job that died in two queues comes back to both, also if one's copy takes
   jobs.put("order");
   finish(jobs, "reject");
   finish(jobs, "reject", other);
-  node.good(node.broker.deleteTopic("jobs"));
+  node.good(node.broker.deleteTopic(node.broker.topic("jobs")!));
   node.good(node.broker.createTopic({ name: "jobs", partitions: 1 }));
   for (const { group } of [QUEUE, other]) addQueue(jobs, "jobs", group, "dead");
 
@@ -148,7 +148,7 @@ test("a letter is believed only if its queue names the dead-letter topic, and a 
   const gone = addQueue(jobs, "old", "g", "dead");
   node.produce(old, "job");
   finish(jobs, "reject", gone);
-  node.good(node.broker.deleteTopic("old"));
+  node.good(node.broker.deleteTopic(node.broker.topic("old")!));
   const origin = { topic: "payments", group: "g", partition: "0", offset: "0" };
   const headers = encodeHeaders(
     Object.entries(origin).map(([name, value]) => [`origin_${name}`, value]),

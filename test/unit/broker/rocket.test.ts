@@ -153,7 +153,7 @@ describe("the memory", () => {
     const node = rocketNode();
     const topic = rocketTopic(node, "t");
     for (let i = 0; i < 100; i++) node.produce(topic, new Uint8Array(10_000));
-    expect(node.good(node.broker.deleteTopic("t")).deletedRecords).toBe(100);
+    expect(node.good(node.broker.deleteTopic(node.broker.topic("t")!)).deletedRecords).toBe(100);
 
     const again = rocketTopic(node, "t");
     expect(again).not.toBe(topic);
@@ -224,7 +224,7 @@ test("a waiting reader is notified of a new record, and of the deletion of the t
   node.broker.onRecords(topic, 0, 2, () => {
     woken += 1;
   });
-  node.good(node.broker.deleteTopic("t"));
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
   node.until(() => woken === 2);
 });
 

@@ -285,7 +285,7 @@ test("a deletion of packed records spares a topic that is created again while th
   const read = Promise.withResolvers<void>();
   packs.bytesBelow = (...place) => read.promise.then(() => bytesBelow(...place));
   const deleted = node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 });
-  node.good(node.broker.deleteTopic("t"));
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
   const topic = node.topic("t");
   for (const text of ["a", "b", "c"]) node.produce(topic, text);
 

@@ -41,7 +41,7 @@ const resync = ({ serving }: Scene): void => {
 };
 
 const recreate = ({ broker, fill }: Scene): Promise<void> =>
-  broker.deleteTopic("t").then(() => fill("t"));
+  broker.deleteTopic(broker.topic("t")!).then(() => fill("t"));
 
 const COUNT = "select count(*) from t";
 
@@ -49,7 +49,7 @@ test("a statement does not count a part if its topic is deleted before the last 
   await using scene = await startScene();
   await scene.broker.createTopic({ name: "one", partitions: 1 });
   await scene.client.produce("one", "1");
-  beforeTurn(scene, 1, () => scene.broker.deleteTopic("one"));
+  beforeTurn(scene, 1, () => scene.broker.deleteTopic(scene.broker.topic("one")!));
 
   const { json } = await scene.client.post("/broker/sql", "select count(*) from one");
 
@@ -102,7 +102,7 @@ test("a statement on a node that lags behind its offsets does not send its clien
 test("the list of all groups leaves out a group whose topic is deleted meanwhile", async () => {
   await using scene = await startScene();
   await scene.fill("u");
-  beforeTurn(scene, 1, () => scene.broker.deleteTopic("t"));
+  beforeTurn(scene, 1, () => scene.broker.deleteTopic(scene.broker.topic("t")!));
 
   const { groups } = (await scene.client.get("/broker/groups")).json;
 

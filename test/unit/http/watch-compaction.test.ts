@@ -53,7 +53,7 @@ test.each([
     const { nextIndex } = node.wait(broker.keyChanges("n", replica.appliedIndex + 1));
     node.transactKeys(...steps);
     for (let i = 0; i < 20; i++) node.produce(topic, "x".repeat(10_000));
-    node.good(broker.deleteTopic("t"));
+    node.good(broker.deleteTopic(broker.topic("t")!));
     broker.compact();
 
     runFor(node, 15_000);

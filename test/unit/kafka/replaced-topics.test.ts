@@ -30,7 +30,7 @@ test.each(["its turn", "an earlier topic of the request"])(
     const deleteTopic = broker.deleteTopic.bind(broker);
     broker.deleteTopic = (...first) => {
       broker.deleteTopic = deleteTopic;
-      void deleteTopic("t");
+      void deleteTopic(broker.topic("t")!);
       void broker.createTopic({ name: "t", partitions: 2 });
       return deleteTopic(...first);
     };

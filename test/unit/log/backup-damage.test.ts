@@ -40,7 +40,7 @@ function written(mergeBytesMin: number): SimNode {
     node.produce(topic, `record ${i}.`.padEnd(2000, "."), { partition: i % 2 });
     node.produce(gone, "gone".padEnd(3000, "."));
   }
-  node.good(node.broker.deleteTopic("gone"));
+  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
   node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 7 }));
   node.rest();
   return node;

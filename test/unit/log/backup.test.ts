@@ -68,7 +68,7 @@ function busyNode(records = 40): { node: SimNode; topic: number } {
     node.produce(topic, `${i}`.padEnd(6000, "x"), { partition: i % 2, idempotencyKey: `k${i}` });
     node.good(commitOne(node.broker, { topic: "t", group: `g${i % 3}`, partition: 0, offset: 0 }));
   }
-  node.good(node.broker.deleteTopic("gone"));
+  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
   node.good(node.broker.createTopic({ name: "t", partitions: 3 }));
   node.produce(topic, "in a partition that was added", { partition: 2 });
   node.good(node.broker.deleteBefore({ topic: "t", partition: 1, beforeOffset: 3 }));

@@ -54,7 +54,7 @@ function written(seed: number): { readonly node: SimNode; readonly ends: readonl
     ends[partition] = offset + 1;
     if (i % 2 === 0 && i < 30) node.produce(gone, "gone".padEnd(9000, "."));
     if (i % 9 === 0) node.transactKeys([`key ${i % 4}`, `value ${i}`]);
-    if (i === 30) node.good(node.broker.deleteTopic("gone"));
+    if (i === 30) node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
     if (i === 30 && (ends[0] ?? 0) > 3)
       node.good(node.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 3 }));
     if (i === 35) node.topic("gone");

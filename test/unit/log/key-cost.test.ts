@@ -121,7 +121,7 @@ test.each([1, 2, 3, 4, 5, 6])(
         node.send(topic, "x".repeat(prng.below(300)), { partition: prng.below(1 + prng.below(6)) });
       node.produce(i < 150 ? gone : topic, "y".repeat(800));
     }
-    node.good(node.broker.deleteTopic("gone"));
+    node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
     node.broker.compact();
     runFor(node, 3000);
     const sealed = node.replica.log.segments.all().filter(({ isDerived }) => isDerived);

@@ -41,7 +41,7 @@ test("a pass spares the records that are written after compaction was turned off
   }
   node.rest();
   // The pass's last file is now merged with newer ones.
-  node.good(broker.deleteTopic("other"));
+  node.good(broker.deleteTopic(broker.topic("other")!));
   expect(replica.log.keys.probe.passes).toBe(0);
   node.until(() => replica.log.keys.probe.passes === 1);
 

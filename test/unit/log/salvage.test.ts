@@ -41,7 +41,7 @@ function written(): { readonly node: SimNode; readonly expected: readonly string
     node.produce(kept, `kept ${i}`.padEnd(900, "."), { partition: i % 2 });
     node.produce(gone, "gone".padEnd(3000, "."));
   }
-  node.good(node.broker.deleteTopic("gone"));
+  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
   node.good(node.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 7 }));
   node.rest();
   const expected = Array.from({ length: 60 }, (_, i) => ({ partition: i % 2, offset: i >> 1, i }))

@@ -30,7 +30,7 @@ test("records and committed offsets are the same as those of the node", () => {
     const old = node.topic("t", 2);
     node.produce(old, "of an older topic of that name");
     node.good(commitOne(node.broker, { topic: "t", group: "old", partition: 0, offset: 0 }));
-    node.good(node.broker.deleteTopic("t"));
+    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
     const topic = node.topic("t", 2);
     const groups = ["a", "b", "c"];
     for (let i = 0; i < 300; i++) {

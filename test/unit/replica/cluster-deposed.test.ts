@@ -205,7 +205,7 @@ test("a leader that cannot confirm its leadership does not refuse requests based
   const create = { partitions: 2, mode: "sealed" as const, ttlMs: 0, maxBytes: 0 };
   const answers: Promise<Result<unknown, Refusal>>[] = [
     broker.createTopic({ name: "t", ...create }),
-    broker.deleteTopic("nothing"),
+    broker.deleteTopic({ id: 0, name: "nothing" }),
     broker.setRetention({ topic: "nothing", partition: undefined, ttlMs: 1, maxBytes: undefined }),
     commitOne(broker, { topic: "t", group: "g", partition: 0, offset: 5 }),
     commitOne(broker, { topic: "nothing", group: "g", partition: 0, offset: 0 }),
@@ -271,5 +271,7 @@ test("a leader that can confirm its leadership refuses requests based on the com
   });
   expect(leader.synced(stored)).toEqual([1]);
   expect(cluster.refusal(leader.broker.createTopic(create))).toBe("topic_exists");
-  expect(cluster.refusal(leader.broker.deleteTopic("nothing"))).toBe("topic_not_found");
+  expect(cluster.refusal(leader.broker.deleteTopic({ id: 0, name: "nothing" }))).toBe(
+    "topic_not_found",
+  );
 });

@@ -149,7 +149,7 @@ test.each(["follower", "leader"] as const)(
 function fillWithDead(cluster: SimCluster, count: number): void {
   const dead = cluster.topic("dead");
   for (let i = 0; i < 7 * count; i += 1) cluster.produce(dead, "d".repeat(8000));
-  cluster.good(cluster.leader().broker.deleteTopic("dead"));
+  cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
 }
 
 test("a repair that ends while reclaiming writes the manifest keeps the new compaction point", () => {

@@ -25,7 +25,7 @@ function withWiped(options: SimClusterOptions = {}) {
     cluster.produce(dead, "d".repeat(8000));
     cluster.produce(kept, `small ${i}`);
   }
-  cluster.good(cluster.leader().broker.deleteTopic("dead"));
+  cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
   const fill = (count: number): void => {
     for (let i = 0; i < count; i += 1) cluster.produce(kept, `${i} ${"x".repeat(8000)}`);
   };

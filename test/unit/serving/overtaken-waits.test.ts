@@ -54,7 +54,7 @@ const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
     serving.broker = WAITING_BROKER;
   },
   "a re-created topic": ({ cluster, broker, fill }) => {
-    cluster.good(broker.deleteTopic("t"));
+    cluster.good(broker.deleteTopic(broker.topic("t")!));
     fill("t", "new");
   },
   "a lead that is lost and regained": ({ cluster, leader }) => {

@@ -33,7 +33,13 @@ import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./held-files.ts";
 import { usageOf } from "./help.ts";
 import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
-import { ask, NodeUnavailable, readAuthorities, routeUrl, unavailable } from "./node-client.ts";
+import {
+  NodeUnavailable,
+  openDownload,
+  readAuthorities,
+  routeUrl,
+  unavailable,
+} from "./node-client.ts";
 import { addressOf, type Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
@@ -93,7 +99,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
     const url = routeUrl(new URL(node), `/admin/backup?consistency=${consistency}`);
     if (skipsDamage) url.searchParams.set("skip_damaged", "1");
     for (let tries = 1; ; tries++) {
-      const reply = await ask(url, question);
+      const reply = await openDownload(url, question);
       try {
         await download(reply, url, voice, write);
         return verifyWritten();

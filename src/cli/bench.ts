@@ -14,8 +14,9 @@ import {
   tailWork,
   type Work,
 } from "../load/mod.ts";
+import { type Access, bodyOf, Connection } from "./connection.ts";
 import { reportFailure } from "./failure.ts";
-import { ask, type Question, readAuthorities, unavailable } from "./node-client.ts";
+import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import { barOf, tableOf, type Voice } from "./terminal.ts";
 
@@ -27,7 +28,7 @@ const FILL_BATCH_RECORDS = 1000;
 const FILL_TURN_MS = 500;
 
 /** The options of `ayder bench`, with the content of the `--ca` file in place of its path. */
-type Settings = Omit<Given<"bench">["values"], "ca"> & Pick<Question, "ca">;
+type Settings = Omit<Given<"bench">["values"], "ca"> & Pick<Access, "ca">;
 
 /** Runs one load test. Returns the exit status; throws when nothing could be measured. */
 export async function bench(given: Given<"bench">, voice: Voice): Promise<number> {
@@ -59,13 +60,25 @@ export async function bench(given: Given<"bench">, voice: Voice): Promise<number
   return EXIT_CODES.ok;
 }
 
-async function createTopic(url: string, { token, ca }: Settings): Promise<void> {
-  await ask(new URL("/broker/topics", url), {
-    act: `create the topic ${TOPIC}`,
-    token,
-    ca,
-    body: JSON.stringify({ name: TOPIC, partitions: 1, retention: { max_bytes: RETENTION_BYTES } }),
-  });
+/** Sends one request, which fails at once if the node is away. */
+function askOnce(
+  url: string,
+  { token, ca }: Settings,
+  act: string,
+  path: string,
+  body?: object,
+): Promise<unknown> {
+  const connection = new Connection({ urls: [new URL("/", url)], token, ca });
+  const { ayder, promptly } = connection;
+  return connection.during(
+    act,
+    ayder.cluster.json({ path, body: bodyOf(body), isRepeatable: true, ...promptly }),
+  );
+}
+
+async function createTopic(url: string, values: Settings): Promise<void> {
+  const topic = { name: TOPIC, partitions: 1, retention: { max_bytes: RETENTION_BYTES } };
+  await askOnce(url, values, `create the topic ${TOPIC}`, "/broker/topics", topic);
 }
 
 /** Runs the load generator. Reports a connection error as an unavailable node. */
@@ -133,14 +146,13 @@ async function fillFor(url: string, values: Settings, voice: Voice): Promise<voi
 
 /** The offset at which a `tail` benchmark starts reading: the first record written for this run. Retention may delete older records meanwhile. */
 async function firstOffset(url: string, values: Settings): Promise<number> {
-  const { mode, token, ca } = values;
-  if (mode !== "tail") return 0;
-  const reply = await ask(new URL(`/broker/topics/${TOPIC}`, url), {
-    act: `read the topic ${TOPIC}`,
-    token,
-    ca,
-  });
-  const topic = (await reply.json()) as {
+  if (values.mode !== "tail") return 0;
+  const topic = (await askOnce(
+    url,
+    values,
+    `read the topic ${TOPIC}`,
+    `/broker/topics/${TOPIC}`,
+  )) as {
     readonly partition_details?: readonly { readonly next_offset: number }[];
   };
   return Math.max(0, (topic.partition_details?.[0]?.next_offset ?? 0) - recordsToRead(values));

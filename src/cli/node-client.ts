@@ -1,24 +1,10 @@
-// Sends the requests of `ayder backup` and `ayder bench` to one node, and words the failures of all commands that talk to nodes.
+// Opens the download of `ayder backup`, and words the failures of all commands that talk to nodes.
 
 import { certificatesIn, readPem } from "../config/mod.ts";
 import { attempt } from "../io/mod.ts";
 import { InvariantError } from "../lib/assert.ts";
 import { FatalError } from "../lib/fatal.ts";
 import { isLoopbackAuthority } from "../lib/loopback.ts";
-
-/** One HTTP request of a CLI command to a node. */
-export interface Question {
-  /** What the CLI command is trying to do, for its error message, such as `take a backup`. */
-  readonly act: string;
-  readonly token: string;
-  /** The trusted CA certificates from `--ca`; undefined: the system's CA certificates are used. */
-  readonly ca: string | undefined;
-  readonly body?: string | Uint8Array;
-  /** The HTTP method. Default: `POST` with a body, `GET` without. */
-  readonly method?: string | undefined;
-  /** HTTP request headers to send besides the `Authorization` header. */
-  readonly headers?: Readonly<Record<string, string>>;
-}
 
 /** Maximum number of redirects to follow: followers redirect to the leader, which may change during the request. */
 const REDIRECTS_MAX = 3;
@@ -49,18 +35,20 @@ export function readAuthorities(path: string | undefined): string | undefined {
 }
 
 /**
- * Sends a request to a node and follows redirects to the leader. With a body the request is a `POST`. Throws `FatalError`
- * when the node does not answer, or answers with an error.
+ * Requests a reply that is too large to hold in memory, and follows redirects to the leader. With a body the request is a
+ * `POST`. Throws `NodeUnavailable` when the node does not answer, or answers with an error.
  */
-export async function ask(url: URL, question: Question, redirects = 0): Promise<Response> {
-  const { act, token, ca, body, headers } = question;
-  const { method = body === undefined ? "GET" : "POST" } = question;
+export async function openDownload(
+  url: URL,
+  request: { act: string; token: string; ca: string | undefined; body?: Uint8Array | string },
+  redirects = 0,
+): Promise<Response> {
+  const { act, token, ca, body } = request;
   const reply = await fetch(url, {
-    headers: { ...headers, authorization: `Bearer ${token}` },
+    headers: { authorization: `Bearer ${token}` },
     // Redirects are followed by hand, because `fetch` would not send the token to another node.
     redirect: "manual",
-    method,
-    ...(body !== undefined && { body }),
+    ...(body !== undefined && { method: "POST", body }),
     ...transportOf(url, ca),
   }).catch((error: unknown) => {
     throw unavailable(url, act, error, true);
@@ -68,7 +56,7 @@ export async function ask(url: URL, question: Question, redirects = 0): Promise<
   if (reply.ok) return reply;
   const location = reply.headers.get("location");
   if (location !== null && redirects < REDIRECTS_MAX)
-    return ask(new URL(location, url), question, redirects + 1);
+    return openDownload(new URL(location, url), request, redirects + 1);
   const refusal = (await reply.json().catch(() => ({}))) as Record<string, unknown>;
   const { error, message } = refusal;
   const said = [reply.status, error, message].filter(Boolean).join(" ");

@@ -1,6 +1,6 @@
 // `npm test`: builds the binary, checks the code, and runs the quick tests, several files in parallel. Prints failures in
-// full, and at the end what skipped tests need. `--all` adds the slow tests, `--rest` runs only those (`tiers.ts`). Other
-// arguments are options of `bun test`.
+// full, and at the end what skipped tests need. `--all` adds the slow tests, `--rest` runs only those, and `--threads` the
+// contract with HTTP threads (`tiers.ts`). Other arguments are options of `bun test`.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -51,13 +51,15 @@ async function runTests(files: readonly string[], options: readonly string[]): P
 
 process.chdir(join(import.meta.dir, ".."));
 const given = process.argv.slice(2);
-const tier: Tier = given.includes("--rest") ? "rest" : given.includes("--all") ? "all" : "quick";
-const options = given.filter((word) => word !== "--all" && word !== "--rest");
+const TIERS = ["rest", "threads", "all"] as const;
+const tier: Tier = TIERS.find((name) => given.includes(`--${name}`)) ?? "quick";
+if (tier === "threads") process.env["RF_HTTP_THREADS"] ??= "2";
+const options = given.filter((word) => !TIERS.some((name) => word === `--${name}`));
 const startMs = performance.now();
 
 const [isBuilt, ...checks] = await Promise.all([
   step("build", [process.execPath, "build.ts"]),
-  ...(tier === "rest"
+  ...(tier === "rest" || tier === "threads"
     ? []
     : [
         step("lint", script("format")),

@@ -20,6 +20,13 @@ const QUICK = [
   "test/kafka/{admin,groups,records}.test.ts",
 ];
 
+/** The contract of a node: the files that run once more with HTTP threads. `threads.test.ts` is `sim.test.ts` with threads. */
+const THREADS = [
+  "test/contract/{node,tls,transport,published,sql-answers,foreign-page,queue-workers,samples}.test.ts",
+  "test/contract/client-{commands,library,worker}.test.ts",
+  "test/kafka/{admin,groups,records}.test.ts",
+];
+
 const matches = (patterns: readonly string[], file: string): boolean =>
   patterns.some((pattern) => new Bun.Glob(pattern).match(file));
 
@@ -30,12 +37,13 @@ const usesPrograms = (file: string): boolean =>
   /\bhas(Tools|Minio)\(/.test(readFileSync(file, "utf8"));
 
 /** `rest`: what a run of `quick` on a machine with only Node and npm has left out. */
-export type Tier = "quick" | "rest" | "all";
+export type Tier = "quick" | "rest" | "threads" | "all";
 
 /** The test files of a tier, relative to the project's root, which must be the working directory. */
 export function filesOf(tier: Tier): string[] {
   const all = [...new Bun.Glob("test/**/*.test.ts").scanSync()].sort();
   if (tier === "all") return all;
+  if (tier === "threads") return all.filter((file) => matches(THREADS, file));
   return all.filter((file) =>
     tier === "quick" ? isQuick(file) : !isQuick(file) || usesPrograms(file),
   );

@@ -6,6 +6,7 @@ import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { type CertificateAuthority, makeAuthority } from "../certificates/authority.ts";
 import { temporaryDirectory } from "../disk/real-disk.ts";
 import type { Reply, ReplyFields } from "./cluster-client.ts";
+import { drawThreads } from "./http-threads.ts";
 import {
   type ClusterNetwork,
   canCut,
@@ -476,6 +477,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
     const place = { host, httpHost: hostName ?? address, ports, isHttps };
     return new ClusterNode(number, place, dataDir, start);
   });
+  const threads = drawThreads(total);
   const entry = (node: ClusterNode): string =>
     `${node.id}:${node.raftAddress}:${priorities?.[node.number] ?? 100}`;
 
@@ -500,6 +502,8 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
           RF_HA_TLS_CERT: tls.certPath,
           RF_HA_TLS_KEY: tls.keyPath,
         }),
+        // An earlier release has its own faults with threads.
+        ...(node.program === undefined && threads[node.number]),
         ...env,
         ...envOf?.(node.number, node.url),
         ...own,

@@ -20,11 +20,9 @@ export interface MeasuredCluster extends AsyncDisposable {
 /** Starts a cluster, waits until it has elected a leader, and creates the benchmark's topic. */
 export async function startMeasured(options: {
   readonly nodes: number;
-  /** Whether the nodes use TLS between each other. Default: true if the environment contains `TLS=1`. */
-  readonly isTls?: boolean;
   readonly env?: Readonly<Record<string, string>>;
 }): Promise<MeasuredCluster> {
-  const { nodes, isTls = process.env["TLS"] === "1", env = {} } = options;
+  const { nodes, env = {} } = options;
   await using stack = new AsyncDisposableStack();
   const directory = scratchDirectory("cluster");
   stack.defer(() => rmSync(directory, { recursive: true, force: true }));
@@ -32,7 +30,6 @@ export async function startMeasured(options: {
     await startCluster({
       hasFastElections: true,
       nodes,
-      isTls,
       env: { RF_LOG_LEVEL: "warn", ...env },
       dataDirOf: (node) => join(directory, `node${node + 1}`),
     }),

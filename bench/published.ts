@@ -9,7 +9,12 @@ import { NODES, startMeasured, TARGET } from "./cluster-nodes.ts";
 import { circumstances, keepResult, median, milliseconds, printTable } from "./load/report.ts";
 import { demandGood } from "./load/rounds.ts";
 import { benchDirectory, createTopic } from "./load/servers.ts";
-import { readParts } from "./load/slow-replies.ts";
+
+/** A time in the last fields of a reply to a request with `timing=1`; 0 if the reply has none. */
+function timeIn(ending: string, field: string): number {
+  const at = ending.lastIndexOf(field);
+  return at < 0 ? 0 : Number.parseInt(ending.slice(at + field.length), 10);
+}
 
 const { values } = parseArgs({
   options: {
@@ -45,9 +50,8 @@ async function round(leader: Leader, ratePerSecond?: number) {
     readReply: (ending, { sent, now }) => {
       warmMs ??= sent + WARMUP_MS;
       if (now < warmMs) return ONE_RECORD;
-      const parts = readParts(ending);
-      server.record(parts.server);
-      sync.record(parts.syncWait);
+      server.record(timeIn(ending, '"server_us":'));
+      sync.record(timeIn(ending, '"sync_wait_us":'));
       return ONE_RECORD;
     },
   };

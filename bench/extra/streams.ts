@@ -1,7 +1,7 @@
 // Measures queries, joins and SQL: a grouped window over a million JSON records, and a join of Avro and Protobuf
 // records. DuckDB and SQLite run the same work on the same data as NDJSON. Also measures the latency of produce
 // requests while a query or an SQL statement runs.
-// Usage: bun bench/streams.ts [--records 1000000] [--pairs 100000] [--rate 2000] [--seconds 5]
+// Usage: bun bench/extra/streams.ts [--records 1000000] [--pairs 100000] [--rate 2000] [--seconds 5]
 //        [--binary dist/ayder-linux-x64]
 
 import { Database } from "bun:sqlite";
@@ -11,9 +11,9 @@ import { parseArgs } from "node:util";
 import { DuckDBInstance } from "@duckdb/node-api";
 import avsc from "avsc";
 import protobuf from "protobufjs";
-import { type LoadResult, produceWork, runLoad } from "../src/load/mod.ts";
-import { circumstances, keepResult, printTable } from "./load/report.ts";
-import { freePort, scratchDirectory, startProcess } from "./load/servers.ts";
+import { type LoadResult, produceWork, runLoad } from "../../src/load/mod.ts";
+import { circumstances, keepResult, printTable } from "../load/report.ts";
+import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

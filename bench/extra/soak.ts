@@ -1,15 +1,15 @@
 // Runs a mixed load on one node for hours: single records, batches, reads, consumer groups, keys that expire,
 // transactions and queries. All topics have a retention limit. Prints a line every ten seconds, and saves charts of
 // memory, file descriptors, disk usage and latency.
-// Usage: bun bench/soak.ts [--binary F] [--minutes 60] [--rate 2000] [--batches 20] [--name soak]
+// Usage: bun bench/extra/soak.ts [--binary F] [--minutes 60] [--rate 2000] [--batches 20] [--name soak]
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, consumeWork, produceWork, runLoad } from "../src/load/mod.ts";
-import { chartOverTime } from "./load/chart.ts";
-import { circumstances, keepResult, median } from "./load/report.ts";
-import { createTopic, freePort, scratchDirectory } from "./load/servers.ts";
+import { batchWork, consumeWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { chartOverTime } from "../load/chart.ts";
+import { circumstances, keepResult, median } from "../load/report.ts";
+import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {
@@ -224,7 +224,7 @@ try {
       },
     ],
   );
-  await Bun.write(join(import.meta.dir, `results/${values.name}.svg`), svg);
+  await Bun.write(join(import.meta.dir, `../results/${values.name}.svg`), svg);
 } finally {
   node.kill("SIGKILL");
   await node.exited;

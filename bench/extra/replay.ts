@@ -1,12 +1,12 @@
 // Measures how consumers that read a whole topic affect the writers and the leader. Sends produce requests at a fixed
 // rate, alternately without and with such consumers, and counts the elections.
-// Usage: bun bench/replay.ts [--mib 1024] [--readers 16] [--rate 1000] [--seconds 15] [--rounds 2] [--nodes 3]
+// Usage: bun bench/extra/replay.ts [--mib 1024] [--readers 16] [--rate 1000] [--seconds 15] [--rounds 2] [--nodes 3]
 //        [--settle 60]
 
 import { parseArgs } from "node:util";
-import { batchWork, consumeWork, produceWork, runLoad } from "../src/load/mod.ts";
-import { startMeasured, TARGET } from "./cluster-nodes.ts";
-import { circumstances, keepResult, median, printTable } from "./load/report.ts";
+import { batchWork, consumeWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { startMeasured, TARGET } from "../cluster-nodes.ts";
+import { circumstances, keepResult, median, printTable } from "../load/report.ts";
 
 const { values } = parseArgs({
   options: {

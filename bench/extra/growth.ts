@@ -1,13 +1,13 @@
 // Measures whether a node becomes slower as its log grows. Compares the produce latency at a fixed rate and the
 // restart time after a kill, with a small and with a large log.
-// Usage: bun bench/growth.ts [--binary F] [--small 1] [--large 20] [--rate 10000]; the sizes are in GiB.
+// Usage: bun bench/extra/growth.ts [--binary F] [--small 1] [--large 20] [--rate 10000]; the sizes are in GiB.
 
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../src/load/mod.ts";
-import { circumstances, keepResult } from "./load/report.ts";
-import { createTopic, freePort, scratchDirectory } from "./load/servers.ts";
+import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { circumstances, keepResult } from "../load/report.ts";
+import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

@@ -1,15 +1,15 @@
 // Measures whether a node frees disk space. One topic receives much traffic and keeps 100 MiB, a small topic keeps
 // all records, and clients overwrite the same keys again and again. Prints the size of the data directory over time,
 // the restart time compared with an empty directory, and the p99 of produce requests with and without space reclamation.
-// Usage: bun bench/reclaim.ts [--binary F] [--gib 2] [--mib-per-second 0 (no limit)] [--rounds 6] [--rate 5000]
+// Usage: bun bench/extra/reclaim.ts [--binary F] [--gib 2] [--mib-per-second 0 (no limit)] [--rounds 6] [--rate 5000]
 //        [--seconds 15]
 
 import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../src/load/mod.ts";
-import { circumstances, keepResult, median } from "./load/report.ts";
-import { createTopic, freePort, scratchDirectory } from "./load/servers.ts";
+import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { circumstances, keepResult, median } from "../load/report.ts";
+import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

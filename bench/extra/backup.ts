@@ -1,17 +1,17 @@
 // Measures the cost of backups: the time and size of a full backup, of an incremental backup after a little more
 // data, and of their verification and restore. Also measures the p99 latency of produce requests with and without a
 // concurrent backup, in alternating rounds.
-// Usage: bun bench/backup.ts [--binary F] [--gib 1] [--more 0.01] [--rate 5000] [--seconds 10] [--rounds 5]
+// Usage: bun bench/extra/backup.ts [--binary F] [--gib 1] [--more 0.01] [--rate 5000] [--seconds 10] [--rounds 5]
 //        [--name backup]
 // Writes bench/results/<name>.json.
 
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../src/load/mod.ts";
-import { circumstances, keepResult, median, milliseconds, printTable } from "./load/report.ts";
-import { demandGood } from "./load/rounds.ts";
-import { createTopic, freePort, scratchDirectory } from "./load/servers.ts";
+import { produceWork, runLoad } from "../../src/load/mod.ts";
+import { circumstances, keepResult, median, milliseconds, printTable } from "../load/report.ts";
+import { demandGood } from "../load/rounds.ts";
+import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

@@ -1,14 +1,14 @@
 // Shows which parts of the software use the processor time of a write. Compares Ayder, in alternating rounds, with a route that
 // stores nothing and replies at once, and with one that replies in a later turn of its event loop. The data are
 // samples of `perf` (Debian package linux-perf), which needs root or perf_event_paranoid below 1.
-// Usage: bun bench/profile.ts [--binary dist/ayder-linux-x64] [--rounds 3] [--seconds 6] [--connections 64]
+// Usage: bun bench/extra/profile.ts [--binary dist/ayder-linux-x64] [--rounds 3] [--seconds 6] [--connections 64]
 //        [--http2 --streams 32] [--name profile]
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../src/load/mod.ts";
-import { circumstances, keepResult, median, printTable } from "./load/report.ts";
+import { produceWork, runLoad } from "../../src/load/mod.ts";
+import { circumstances, keepResult, median, printTable } from "../load/report.ts";
 import {
   benchDirectory,
   createTopic,
@@ -16,7 +16,7 @@ import {
   scratchDirectory,
   startAyder,
   startNoop,
-} from "./load/servers.ts";
+} from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

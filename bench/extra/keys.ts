@@ -1,13 +1,13 @@
 // Measures a node with many keys in its key-value store: its memory, the throughput of puts and reads over HTTP, and its restart time.
-// Usage: bun bench/keys.ts [--keys 1000000] [--bytes 100] [--seconds 5] [--connections 64]
+// Usage: bun bench/extra/keys.ts [--keys 1000000] [--bytes 100] [--seconds 5] [--connections 64]
 //        [--binary dist/ayder-linux-x64]
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { runLoad, type Work } from "../src/load/mod.ts";
-import { circumstances, keepResult, printTable } from "./load/report.ts";
-import { freePort, scratchDirectory, startProcess } from "./load/servers.ts";
+import { runLoad, type Work } from "../../src/load/mod.ts";
+import { circumstances, keepResult, printTable } from "../load/report.ts";
+import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

@@ -1,13 +1,13 @@
 // Measures how long a follower needs to catch up after clients wrote many records while it was down. Also measures
 // the latency of writes before, during and after the catch-up, at half of the leader's maximum throughput.
-// Usage: bun bench/cluster-catch-up.ts [--records 8000000] [--bytes 64] [--files] [--connections 64] [--seconds 10]
+// Usage: bun bench/extra/cluster-catch-up.ts [--records 8000000] [--bytes 64] [--files] [--connections 64] [--seconds 10]
 //        [--name cluster-catch-up]; with --files, the leader sends files instead of log entries.
 
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../src/load/mod.ts";
-import { NODES, startMeasured, TARGET } from "./cluster-nodes.ts";
-import { circumstances, keepResult, median, milliseconds, printTable } from "./load/report.ts";
-import { benchDirectory } from "./load/servers.ts";
+import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { NODES, startMeasured, TARGET } from "../cluster-nodes.ts";
+import { circumstances, keepResult, median, milliseconds, printTable } from "../load/report.ts";
+import { benchDirectory } from "../load/servers.ts";
 
 const { values } = parseArgs({
   options: {

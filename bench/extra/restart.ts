@@ -1,16 +1,16 @@
 // Measures the restart time and the memory of a node with many single records in its log. The benchmark writes these
 // records through the replica without HTTP: one request each, about 30 per log entry.
-// Usage: bun bench/restart.ts [--records 8000000] [--binary dist/ayder-linux-x64] [--partitions 8] [--keep dir]
+// Usage: bun bench/extra/restart.ts [--records 8000000] [--binary dist/ayder-linux-x64] [--partitions 8] [--keep dir]
 //        [--starts 5]
 
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { openDisk } from "../src/io/mod.ts";
-import { circumstances, keepResult } from "./load/report.ts";
-import { type TimedStart, timeStart } from "./load/servers.ts";
-import { nextTurn, startReplica } from "./replica.ts";
+import { openDisk } from "../../src/io/mod.ts";
+import { circumstances, keepResult } from "../load/report.ts";
+import { type TimedStart, timeStart } from "../load/servers.ts";
+import { nextTurn, startReplica } from "../replica.ts";
 
 const { values } = parseArgs({
   options: {

@@ -78,12 +78,14 @@ export class Backups {
       stateHash: null,
       earlier: [],
     };
+    let check: BackupCheck | undefined;
     try {
       const files = replica.log.filesUpTo(applied.index);
       const tables = skipsDamage ? tablesOf(replica.disk.files, files.offer) : [];
       const head = restOn({ ...moment, ...files, tables }, held);
-      const check = new BackupCheck(replica.log, head);
+      check = new BackupCheck(replica.log, head);
       if (check.hasKnownDamage && !skipsDamage && replica.healing.canRepair) {
+        check.close();
         this.#memory.push(memory);
         return fail(REPAIRING);
       }
@@ -93,6 +95,7 @@ export class Backups {
       const hash = new StateHash(replica.state, replica.kv, this.#tuning.hashStepItems);
       return succeed(this.#stream(source, check, hash, memory));
     } catch (error) {
+      check?.close();
       this.#memory.push(memory);
       if (!(error instanceof FileError)) throw error;
       replica.logger.warn("backup_failed", { message: error.message });
@@ -113,6 +116,7 @@ export class Backups {
       if (isOver) return;
       isOver = true;
       hash.end();
+      check.close();
       this.running -= 1;
       const { damage } = check;
       if (source.isFinished && damage === undefined) this.finished += 1;

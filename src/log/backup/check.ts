@@ -1,7 +1,7 @@
 // Verifies the files of a running node's backup on the thread for jobs, each just before it is sent. The checksums of the
 // stream cover only the transfer, so without this the node would not learn of damage that its own backup contains.
 
-import { damaged, type FileError, isUnreadable } from "../disk.ts";
+import { type FileError, isUnreadable } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import type { DiskJob } from "../jobs.ts";
 import { type LiveSegment, nameOf } from "../live-segment.ts";
@@ -27,6 +27,13 @@ export class BackupCheck {
         this.#unchecked.set(nameOf(live), { job: jobOf(live, head), live });
     const name = fileName(head.offer.base?.sequence ?? 0, "base");
     if (names.has(name)) this.#unchecked.set(name, { job: { kind: "verify_base", name } });
+    // The backup reads a file that the log removes meanwhile through its open descriptor, but a job needs the name.
+    log.jobs.pin(this.#unchecked);
+  }
+
+  /** Must be called when the backup ends. */
+  close(): void {
+    this.#log.jobs.release(this.#unchecked);
   }
 
   /** Whether the log already knows of damage in a file that the backup has yet to send. */
@@ -39,12 +46,9 @@ export class BackupCheck {
     const { job, live } = this.#unchecked.get(name) ?? {};
     this.#unchecked.delete(name);
     if (job === undefined || this.#log.jobs.isEnding) return undefined;
-    return new Promise((resolve) =>
+    const verified = new Promise<void>((resolve) =>
       this.#log.jobs.run(job, (error) => {
-        // The backup still reads a file that the log has removed meanwhile, but the job cannot.
-        if (live !== undefined && !this.#log.has(live)) {
-          if (live.isDamaged) this.#found(damaged(`Cannot use ${name}: it is damaged`), live);
-        } else if (isUnreadable(error) && this.#isListed(name, live)) {
+        if (isUnreadable(error)) {
           this.#log.readFailed(name, error);
           this.#found(error, live);
         }
@@ -52,11 +56,8 @@ export class BackupCheck {
         return undefined;
       }),
     );
-  }
-
-  /** Whether a file is still part of the log. A merge replaces the state snapshot. */
-  #isListed(name: string, live: LiveSegment | undefined): boolean {
-    return live !== undefined || name === fileName(this.#log.offer()?.base?.sequence ?? 0, "base");
+    this.#log.jobs.release();
+    return verified;
   }
 
   #found(error: FileError, live: LiveSegment | undefined): void {

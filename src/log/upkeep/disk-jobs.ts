@@ -20,6 +20,9 @@ export class DiskJobs {
   readonly #jobs = new Map<number, Done>();
   /** The id (token) of the next disk job. Ids start at 1, because log appends use 0. */
   #nextToken = 1;
+  /** For each reader, the files that it has yet to read by name. */
+  readonly #pins = new Set<Pick<ReadonlySet<string>, "has">>();
+  readonly #postponed: (() => void)[] = [];
 
   constructor(disk: Disk) {
     this.#disk = disk;
@@ -30,8 +33,24 @@ export class DiskJobs {
     return this.#jobs.size === 0;
   }
 
-  /** Starts a background file job. Jobs run one at a time, in the order of these calls. */
+  /** Postpones the removal of these files. Call `release` when there are fewer, and with the same object when there are none. */
+  pin(names: Pick<ReadonlySet<string>, "has">): void {
+    this.#pins.add(names);
+  }
+
+  /** Removes the files that no reader pins any more. @param ended The names of a reader that has finished. */
+  release(ended?: Pick<ReadonlySet<string>, "has">): void {
+    if (ended !== undefined) this.#pins.delete(ended);
+    if (!this.isEnding) for (const run of this.#postponed.splice(0)) run();
+  }
+
+  /** Starts a background file job. Jobs run one at a time, in the order of these calls; only the removal of a pinned file waits. */
   run(job: DiskJob, done: Done): void {
+    const isPinned = (name: string): boolean => this.#pins.values().some((pin) => pin.has(name));
+    if (job.kind === "remove_files" && job.names.some(isPinned)) {
+      this.#postponed.push(() => this.run(job, done));
+      return;
+    }
     const token = this.#nextToken++;
     this.#jobs.set(token, done);
     this.#disk.run(job, token);

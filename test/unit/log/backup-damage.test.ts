@@ -131,3 +131,29 @@ test.each(["a sealed file", "the newest file", "the saved state"] as const)(
     expect(backups.finished).toBe(place === "a sealed file" ? 2 : 1);
   },
 );
+
+test("a backup notices damage in a file that is reclaimed before it is sent", () => {
+  const node = SimNode.ready(simDisk(), { limits: { ...OPTIONS.limits, segmentsKept: 0 } });
+  const topic = node.topic("t");
+  for (let i = 0; i < 200; i++) node.produce(topic, `record ${i}.`.padEnd(2000, "."));
+  node.rest();
+  const { files } = node.disk;
+  const bytesOf = (name: string) => {
+    const bytes = Buffer.alloc(files.size(name) ?? 0);
+    files.read(name, 0, bytes);
+    return bytes;
+  };
+  const name = files.list().find((each) => bytesOf(each).includes("record 40.")) ?? "";
+  const stream = node.good(Promise.resolve(node.broker.backup()));
+  files.write(name, bytesOf(name).indexOf("record 40."), Uint8Array.of(0));
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.broker.compact();
+  node.until(() => node.replica.log.firstIndex > 100);
+  node.rest();
+
+  while (node.wait(stream.next()));
+
+  expect([node.broker.backups.finished, node.broker.backups.failed]).toEqual([0, 1]);
+  node.rest();
+  expect(files.list()).not.toContain(name);
+});

@@ -16,6 +16,8 @@ export class Followers {
   readonly #catchUpBytes: number;
   /** The followers for which the leader is currently reading log entries from disk. */
   readonly #reading = new Set<string>();
+  /** For each follower whose place is being probed: the term and index after which it was last sent entries. */
+  readonly #probed = new Map<string, string>();
   /** The commit index, and the number of turns since it has changed. */
   #news = { index: 0, turns: 0 };
 
@@ -62,7 +64,10 @@ export class Followers {
       }
       // A follower whose entries must be read from disk gets one message at a time, which limits the load on its disk and the leader's.
       const isWaitedFor = (raft.progress.get(to)?.inflightMessages ?? 0) > 0;
-      if (isWaitedFor && !log.entries.isInMemory(prevIndex + 1, to)) {
+      // Each heartbeat allows another probe. With entries in each, a slow link would carry nothing but copies.
+      const isProbed =
+        this.#probed.size > 0 && this.#probed.get(to) === this.#probeOf(to, prevIndex);
+      if (isProbed || (isWaitedFor && !log.entries.isInMemory(prevIndex + 1, to))) {
         // The follower may have missed the entries in flight. The reply to an empty AppendEntries tells whether it did.
         if (raft.progress.get(to)?.isAppendDue === true) this.#send(to, prevIndex, undefined);
         return;
@@ -94,6 +99,11 @@ export class Followers {
     return false;
   }
 
+  #probeOf(to: string, prevIndex: number): string {
+    const { raft } = this.#consensus;
+    return `${raft.progress.get(to)?.state} ${raft.term} ${prevIndex}`;
+  }
+
   #readingFor(to: string, prevIndex: number, term: number, reading: Promise<EntrySpan>): void {
     const { raft, log } = this.#consensus;
     this.#reading.add(to);
@@ -117,6 +127,8 @@ export class Followers {
     for (const { bytes, start, end } of span?.slices ?? []) parts.push(bytes.subarray(start, end));
     // All AppendEntries messages use one send priority, so that they stay in order: one without entries must not overtake earlier entries.
     if (!transport.send(to, "bulk", parts)) return false;
+    if (raft.progress.get(to)?.state !== "probe") this.#probed.delete(to);
+    else if (span !== undefined) this.#probed.set(to, this.#probeOf(to, prevIndex));
     this.#consensus.drive({ kind: "sent", to, prevIndex, lastIndex, bytes: span?.bytes ?? 0 });
     return true;
   }

@@ -285,3 +285,22 @@ test("the leader does not offer a rejected file again before it has repaired it"
   cluster.until(() => wiped.hasSaid("files_installed"));
   expectWhole();
 });
+
+test("a follower on a slow link is not sent the same entries at every heartbeat", () => {
+  const cluster = SimCluster.ready({ latencyMsMax: 5 });
+  const topic = cluster.topic("t");
+  const [slow] = cluster.followers();
+  slow.kill();
+  for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+  cluster.network.throttle(slow.id, 60_000);
+  slow.start();
+  let bytes = 0;
+  slow.transport.tap = (delivery) => {
+    if (delivery.kind === "message") bytes += delivery.bytes.length;
+    return delivery;
+  };
+  cluster.until(() => slow.texts(topic).length === 30, 300_000);
+  cluster.pass(60_000);
+
+  expect(bytes).toBeLessThan(2.5 * 30 * 8000);
+});

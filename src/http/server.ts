@@ -167,7 +167,9 @@ export class HttpServer implements NodeListener {
 
   /** Starts the HTTP threads, lets them serve all new connections, and asks the clients of the main thread to reconnect. */
   #startThreads(): Promise<void> {
-    if (this.#threads !== undefined && !this.#services.lifecycle.isStopping)
+    // The hand-over is tried only once, and a tick may come before the server listens.
+    const isListening = this.#server !== undefined && !this.#services.lifecycle.isStopping;
+    if (this.#threads !== undefined && isListening)
       this.#takeover ??= this.#handOver(this.#threads);
     return this.#takeover ?? Promise.resolve();
   }

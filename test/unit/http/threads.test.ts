@@ -1,8 +1,9 @@
 // HTTP threads: how they exchange data with the thread that owns the log, and limits that apply to all of them
 // together.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { loadConfig } from "../../../src/config/mod.ts";
+import { HttpServer } from "../../../src/http/server.ts";
 import type { HttpServices } from "../../../src/http/services.ts";
 import { HttpThreads } from "../../../src/http/threads/http-threads.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
@@ -21,6 +22,18 @@ const call = (url: string, init: RequestInit = {}): Promise<Response> =>
 
 const post = (url: string, body: string | Uint8Array): Promise<Response> =>
   call(url, { method: "POST", body });
+
+test("the threads start although a tick came before the node listened", async () => {
+  const { start } = HttpServer.prototype;
+  using _ = spyOn(HttpServer.prototype, "start").mockImplementation(function (this: HttpServer) {
+    this.tick();
+    return start.call(this);
+  });
+
+  await using node = await startHttpNode({ RF_HTTP_THREADS: "2" });
+
+  expect(node.http.probe.threads).toBe(2);
+});
 
 test("bodies and replies that are larger than the shared memory are transferred completely", async () => {
   await using node = await startHttpNode({ RF_HTTP_THREADS: "2" });

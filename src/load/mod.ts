@@ -10,7 +10,6 @@ export { LatencyHistogram, type LatencySummary } from "./latency-histogram.ts";
 export {
   type CpuTime,
   cpuBetween,
-  parseProcessStat,
   readProcessCpu,
   readProcessesCpu,
 } from "./process-cpu.ts";
@@ -25,7 +24,6 @@ export {
   batchWork,
   consumeWork,
   produceWork,
-  type ReplyTimes,
   type RequestShape,
   recordsWork,
   tailWork,

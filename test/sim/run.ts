@@ -2,6 +2,7 @@
 //   --seed N               one seed; prints the end of its trace if it fails (--trace: the complete trace)
 //   --seeds N [--from N]   many seeds; several processes can run different ranges at the same time
 //   --cluster              simulates a cluster instead of a single node
+//   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
@@ -13,6 +14,8 @@
 import { parseArgs } from "node:util";
 import { CLUSTER_BUGS, optionsFor } from "./cluster/planted.ts";
 import { findClusterBug, runClusterSeed } from "./cluster/run-seed.ts";
+import { LISTENER_BUGS } from "./listeners/planted.ts";
+import { runListenerSeed } from "./listeners/run-seed.ts";
 import { BUGS } from "./planted.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import { runUsageSeed, USAGE_BUGS } from "./usage.ts";
@@ -26,6 +29,7 @@ const { values } = parseArgs({
     seeds: { type: "string" },
     from: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
+    listeners: { type: "boolean", default: false },
     usage: { type: "boolean", default: false },
     plain: { type: "boolean", default: false },
     txn: { type: "boolean", default: false },
@@ -42,11 +46,7 @@ const { values } = parseArgs({
 /** A function that runs one seed of a simulation. */
 type Run = (seed: number, keepTrace: boolean) => SeedResult;
 
-const run = values.usage
-  ? usageRun(values.bug)
-  : values.cluster
-    ? clusterRun(values.bug)
-    : oneNodeRun(values.bug);
+const run = chosenRun(values.bug);
 const from = Number(values.from);
 const count = Number(values.seeds ?? "200");
 if (values.seed !== undefined) process.exit(one(Number(values.seed)));
@@ -63,6 +63,17 @@ function bugOf<Name extends string>(
   if (found !== undefined) return found;
   console.error(`There is no bug ${name}: ${known.join(", ")}`);
   return process.exit(64);
+}
+
+function chosenRun(name: string | undefined): Run {
+  if (values.usage) return usageRun(name);
+  if (values.listeners) return listenerRun(name);
+  return values.cluster ? clusterRun(name) : oneNodeRun(name);
+}
+
+function listenerRun(name: string | undefined): Run {
+  const bug = bugOf(LISTENER_BUGS, name);
+  return (seed, keepTrace) => runListenerSeed(seed, { bug, keepTrace });
 }
 
 function oneNodeRun(name: string | undefined): Run {
@@ -142,6 +153,7 @@ function report(result: SeedResult, withTrace: boolean): number {
   const commit = Bun.spawnSync(["git", "rev-parse", "--short", "HEAD"]).stdout.toString().trim();
   const names = [
     "usage",
+    "listeners",
     "cluster",
     "plain",
     "txn",

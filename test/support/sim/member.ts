@@ -6,6 +6,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import type { ProduceSink } from "../../../src/model/produce.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { Node } from "../../../src/node/mod.ts";
 import type { Clock, Replica } from "../../../src/replica/mod.ts";
@@ -59,6 +60,8 @@ export class SimMember {
     [];
   /** Replies to each produce request in order, by request id (`waiter`). */
   readonly outcomes = new Map<number, (Stored | { readonly refused: Refusal })[]>();
+  /** Set before a start, it gets the outcomes of writes instead of `outcomes`, and each new broker; undefined during a re-sync. */
+  listeners: { readonly sink: ProduceSink; use(broker: Broker | undefined): void } | undefined;
   readonly #cluster: SimCluster;
   readonly #index: number;
   readonly #prng: Prng;
@@ -205,7 +208,7 @@ export class SimMember {
       },
       random: () => this.#prng.below(1 << 20) / (1 << 20),
       clock: this.clock,
-      sink: {
+      sink: this.listeners?.sink ?? {
         submittedMs: 0,
         produced: (waiter, firstOffset, _count, _partition, raftIndex, synced, duplicate) =>
           this.#reply(waiter, { firstOffset, raftIndex, synced, duplicate }),
@@ -221,7 +224,9 @@ export class SimMember {
       brokerLimits: BROKER_LIMITS,
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
+      onReplaced: () => this.listeners?.use(undefined),
       onLive: () => {
+        this.listeners?.use(this.#node?.live?.broker);
         // As with the real transport, a network event triggers a pass of the node's event loop right afterwards.
         transport.onWake = () => {
           this.#isTurnWanted = true;

@@ -1,0 +1,161 @@
+// The listeners of one simulated process: HTTP's routes and Kafka's connections on the parts that they share, without sockets.
+
+import type { Socket } from "bun";
+import { type Broker, WAITING_BROKER } from "../../../src/broker/mod.ts";
+import { type Config, type KafkaConfig, loadConfig } from "../../../src/config/mod.ts";
+import { ErrorReplies } from "../../../src/http/errors.ts";
+import type { Route } from "../../../src/http/route.ts";
+import { allRoutes } from "../../../src/http/routes.ts";
+import { HttpStats } from "../../../src/http/stats.ts";
+import { Waiters } from "../../../src/http/waiters.ts";
+import { Connection } from "../../../src/kafka/connection.ts";
+import { KafkaListener } from "../../../src/kafka/mod.ts";
+import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
+import { LoopTrace } from "../../../src/lib/loop-trace.ts";
+import { fail } from "../../../src/lib/result.ts";
+import { refuse } from "../../../src/model/errors.ts";
+import { Monitor } from "../../../src/monitor/mod.ts";
+import type { QueryProcesses } from "../../../src/queries/mod.ts";
+import { Serving } from "../../../src/serving/mod.ts";
+import { TOPICS } from "./values.ts";
+
+/** The configuration of a simulated node's listeners. */
+export function configOf(settings: Readonly<Record<string, string>>): Config {
+  const env = {
+    RF_HA_ENABLED: "1",
+    RF_HA_NODE_ID: "n1",
+    RF_HA_NODES: "n1:n1:7000,n2:n2:7000,n3:n3:7000",
+    RF_HA_INSECURE: "1",
+    RF_HA_WRITES: "redirect",
+    RF_KAFKA_ADDR: "127.0.0.1:9092",
+    ...settings,
+  };
+  const loaded = loadConfig({ argv: [], env, readFile: () => undefined });
+  if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
+  return loaded.value.config;
+}
+
+/** A child process does not follow a seed. So a query gets as far as opening its topics, and then finds no free process. */
+const NO_PROCESSES: Pick<QueryProcesses, "run"> = {
+  run: async ({ host }) => {
+    await host.tables(TOPICS);
+    return fail(refuse("overloaded"));
+  },
+};
+
+/** What a Kafka client learns from its connection. */
+export interface KafkaClient {
+  receive(frames: Buffer): void;
+  closed(): void;
+}
+
+/** The listeners of a node, from its start until it is killed. */
+export class Listeners {
+  readonly id: string;
+  readonly serving: Serving;
+  readonly routes: readonly Route[];
+  isAlive = true;
+  readonly #kafka: KafkaListener;
+  readonly #monitor: Monitor;
+  readonly #connections = new Set<Connection>();
+  #broker: Broker | undefined;
+
+  /** @param onFailure Gets the errors that a handler has thrown. */
+  constructor(id: string, config: Config, onFailure: (error: unknown) => void) {
+    this.id = id;
+    const die = (error: unknown): void => void (this.isAlive && onFailure(error));
+    const logger: Logger = {
+      ...silentLogger,
+      error: (event, fields) => die(new Error(`${id} logs ${event}: ${fields?.["error"]}`)),
+      component: () => logger,
+    };
+    const serving = new Serving(config, WAITING_BROKER, NO_PROCESSES as QueryProcesses);
+    const errors = new ErrorReplies(config.docsUrl, config.cluster?.redirectStatus);
+    this.serving = serving;
+    this.#monitor = new Monitor({
+      broker: () => this.#broker,
+      traffic: serving.traffic,
+      resources: () => ({ diskBytes: 0, memoryBytes: 0, memoryBytesMax: config.memoryBytes }),
+    });
+    this.routes = allRoutes({
+      ...serving,
+      get broker() {
+        return serving.broker;
+      },
+      logger,
+      errors,
+      version: "0.0.0",
+      monitor: this.#monitor,
+      metricsText: async () => "",
+      haMetricsText: async () => "",
+      forwarder: undefined,
+      stats: new HttpStats(new LoopTrace()),
+      waiters: new Waiters({ ...serving, errors }),
+      sendContinue: () => undefined,
+      keepOpen: () => undefined,
+    });
+    const parts = { logger, connectionsMax: () => Infinity, die };
+    this.#kafka = new KafkaListener(serving, config.kafka as KafkaConfig, parts);
+  }
+
+  get sink(): Serving["completions"] {
+    return this.serving.completions;
+  }
+
+  use(broker: Broker | undefined): void {
+    this.#broker = broker;
+    this.serving.broker = broker ?? WAITING_BROKER;
+  }
+
+  /** Does what the program does at each tick, besides the node's own work. */
+  tick(): void {
+    const nowMs = performance.now();
+    this.serving.broker.advertise({ host: this.id, port: 9092 });
+    this.#kafka.tick();
+    for (const connection of this.#connections) connection.look(nowMs);
+    this.#monitor.tick(nowMs, Date.now());
+    this.#broker?.retentionPass.tick(nowMs);
+  }
+
+  /** Opens a connection for Kafka's protocol. */
+  connect(client: KafkaClient): Connection {
+    const end = (): void => {
+      this.#connections.delete(connection);
+      client.closed();
+    };
+    const write = (bytes: Uint8Array): number => {
+      client.receive(Buffer.from(bytes));
+      return bytes.length;
+    };
+    const nothing = (): void => undefined;
+    const socket = {
+      remoteAddress: "client",
+      write,
+      end,
+      terminate: end,
+      pause: nothing,
+      resume: nothing,
+    };
+    const connection = new Connection(socket as unknown as Socket<unknown>, this.#kafka);
+    this.#connections.add(connection);
+    return connection;
+  }
+
+  /** What requests still hold. All is 0 once they have ended. */
+  held(): Readonly<Record<string, number>> {
+    const { admission, replyMemory, completions, deadlines, longPolls } = this.serving;
+    return {
+      "bytes of requests": admission.bytes,
+      "bytes of replies": replyMemory.bytes,
+      "waiting writes": completions.waitingWrites + deadlines.size,
+      "long polls": longPolls.polls,
+      streams: longPolls.streams,
+    };
+  }
+
+  kill(): void {
+    this.isAlive = false;
+    this.use(undefined);
+    this.serving.alarms.stop();
+  }
+}

@@ -1,0 +1,84 @@
+// Planted bugs that only an odd request reveals. Each was once in the product.
+
+import { Queues } from "../../../src/broker/queues/queues.ts";
+import { Redrive } from "../../../src/broker/queues/redrive.ts";
+import { Transactions } from "../../../src/broker/transactions.ts";
+import type { Refusal } from "../../../src/model/errors.ts";
+import { Leadership, type Term } from "../../../src/replica/leadership.ts";
+import { QueueTable } from "../../../src/topics/queues.ts";
+import { replace } from "./replace.ts";
+
+const BUGS = {
+  /** A redrive misses that its topic is deleted, and reads no letters again and again. */
+  endless_redrive: plantEndlessRedrive,
+  /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
+  lease_settled_twice: plantRepeatedSettlement,
+} as const;
+
+/** The name of a planted bug. */
+export type ListenerBug = keyof typeof BUGS;
+
+/** The names of all planted bugs. */
+export const LISTENER_BUGS = Object.keys(BUGS) as ListenerBug[];
+
+/** Plants a bug in all nodes. Returns the functions that remove it. */
+export const plant = (bug: ListenerBug): (() => void)[] => BUGS[bug]();
+
+/** The check is in private code, so a redrive gets a term whose waits drop what the check has found. */
+function plantEndlessRedrive(): (() => void)[] {
+  const { run } = Redrive.prototype;
+  const { term } = Leadership.prototype;
+  const isGone = (value: unknown): boolean => (value as Refusal)?.code === "topic_not_found";
+  const blind = (real: Term): unknown => ({
+    get isOver() {
+      return real.isOver;
+    },
+    after: (result: unknown) => real.after(result).then((got) => (isGone(got) ? undefined : got)),
+    settled: real.settled.bind(real),
+    outcomeOf: real.outcomeOf.bind(real),
+  });
+  return [
+    replace(Redrive.prototype, {
+      run(request) {
+        const restore = replace(Leadership.prototype, {
+          term() {
+            return blind(term.call(this)) as Term;
+          },
+        });
+        try {
+          return run.call(this, request);
+        } finally {
+          restore();
+        }
+      },
+    }),
+  ];
+}
+
+function plantRepeatedSettlement(): (() => void)[] {
+  const { transact } = Transactions.prototype;
+  const { held, settleHeld } = Queues.prototype;
+  let named: string[] = [];
+  const nameOf = ({ queue, message }: Parameters<typeof settleHeld>[0]): string =>
+    `${queue.id} ${message.partition} ${message.offset}`;
+  return [
+    replace(Transactions.prototype, {
+      transact(...all) {
+        named = [];
+        return transact.apply(this, all);
+      },
+    }),
+    replace(Queues.prototype, {
+      held(ack) {
+        const found = held.call(this, ack);
+        if (found.ok) named.push(nameOf(found.value));
+        return found;
+      },
+      settleHeld(one) {
+        for (const name of named) if (name === nameOf(one)) settleHeld.call(this, one);
+      },
+    }),
+    // Without this, a node accepts the second settlement, because logs of version 0.2.0 can contain one.
+    replace(QueueTable.prototype, { wasSettledBy: () => false }),
+  ];
+}

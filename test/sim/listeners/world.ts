@@ -1,0 +1,276 @@
+// One seed of the listeners' simulation: three nodes get drawn requests while they crash, are cut off and re-sync.
+// Then the faults end, and every request must end, all work must stop, and all nodes must have the same state.
+
+import { isWrite } from "../../../src/http/route.ts";
+import { ALL_APIS } from "../../../src/kafka/protocol.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import { SimCluster } from "../../support/sim/cluster.ts";
+import { type SimMember, TICK_MS } from "../../support/sim/member.ts";
+import { waitFor } from "../../support/sim/requests.ts";
+import { Trace } from "../trace.ts";
+import { Clients, type Drawn, factsOf } from "./clients.ts";
+import { EventLoop } from "./event-loop.ts";
+import { drawHttp, type HttpRequest, kindsOfRoute } from "./http-requests.ts";
+import { drawKafka, kindsOfApi } from "./kafka-requests.ts";
+import { configOf, Listeners } from "./node.ts";
+import { TOPICS, Values } from "./values.ts";
+
+const REQUESTS = 80;
+/** Milliseconds by which all clocks jump, one after another, while requests wait. A session of a Kafka group may last 30 minutes. */
+const JUMPS_MS = [10_000, 130_000, 1_900_000, 1_900_000];
+/** Most waits and immediate callbacks of all nodes in `IDLE_MS` without requests. */
+const IDLE_WORK_MAX = 20;
+const IDLE_MS = 100;
+const CONFIGS = ["0", "1"].map((isOn) => configOf({ RF_AUTO_CREATE_TOPICS: isOn }));
+
+const deletion = (topic: string): HttpRequest => ({
+  method: "DELETE",
+  path: "/broker/topics/:topic",
+  params: { topic },
+});
+
+/** The cluster, the clients and the faults of one seed. */
+export class ListenerWorld {
+  readonly trace: Trace;
+  readonly clients: Clients;
+  readonly #prng: Prng;
+  readonly #values: Values;
+  readonly #cluster: SimCluster;
+  readonly #loop = new EventLoop(() => this.#cluster.nowMs);
+  readonly #listeners = new Map<SimMember, Listeners>();
+  readonly #config: (typeof CONFIGS)[number];
+  /** A seed either changes the membership or wipes disks: both together can lose the only copy of the log. */
+  readonly #changesMembers: boolean;
+
+  constructor(seed: number, keepTrace: boolean) {
+    this.#prng = new Prng(seed).fork("listeners");
+    const values = new Values(this.#prng);
+    this.#values = values;
+    this.trace = new Trace(keepTrace);
+    this.clients = new Clients(values, this.#loop, this.trace);
+    this.#config = values.pick(CONFIGS);
+    this.#changesMembers = this.#prng.chance(0.1);
+    const options = {
+      catchUpBytes: values.pick([1, 1000, 2 ** 30]),
+      latencyMsMax: values.pick([1, 2, 10]),
+    };
+    this.#cluster = new SimCluster(options, seed);
+  }
+
+  /** Runs the seed. Throws what it finds. */
+  run(): void {
+    const cluster = this.#cluster;
+    const restores = this.#loop.install(this.#prng.fork("runtime"), cluster.node(1).clock.wallMs);
+    try {
+      for (const member of cluster.nodes) this.#start(member);
+      const tick = (): void => {
+        for (const node of this.#listeners.values()) node.tick();
+      };
+      this.#loop.after(0, tick, TICK_MS);
+      this.until(() => this.#leader()?.broker.featureLevel === FEATURE_LEVEL && this.#isInStep());
+      waitFor(this, this.#furnish());
+      this.#storm();
+      this.#calm();
+    } finally {
+      for (const node of this.#listeners.values()) node.kill();
+      for (const restore of restores) restore();
+    }
+  }
+
+  /** Runs the cluster and the listeners until `isDone` returns true. */
+  until(isDone: () => boolean): void {
+    this.#cluster.until(() => {
+      this.trace.step += 1;
+      this.trace.now = Math.floor(this.#cluster.nowMs);
+      this.#loop.pass();
+      return isDone();
+    });
+  }
+
+  #pass(elapsedMs: number): void {
+    const endMs = this.#cluster.nowMs + elapsedMs;
+    this.until(() => this.#cluster.nowMs >= endMs);
+  }
+
+  /** Sets all clocks forward, as if all machines had been paused, and lets the nodes notice. */
+  #jump(elapsedMs: number): void {
+    this.trace.event("jump", `${elapsedMs}`);
+    this.#cluster.network.advance(elapsedMs);
+    this.#cluster.nowMs += elapsedMs;
+    this.#pass(IDLE_MS);
+  }
+
+  #leader(): SimMember | undefined {
+    const leading = this.#cluster.live().filter(({ replica }) => replica.isLeading);
+    return leading.sort((one, other) => other.replica.raft.term - one.replica.raft.term)[0];
+  }
+
+  /** The leader's listeners, and otherwise those of any running node. */
+  #target(leaderShare: number): Listeners {
+    const leader = this.#prng.chance(leaderShare) ? this.#leader() : undefined;
+    const any = this.#values.pick([...this.#listeners.values()]);
+    return (leader && this.#listeners.get(leader)) ?? any;
+  }
+
+  #start(member: SimMember): void {
+    const node = new Listeners(member.id, this.#config, this.#loop.fail);
+    this.trace.startNumber += 1;
+    this.#listeners.set(member, node);
+    member.listeners = node;
+    member.start();
+  }
+
+  /** Gives the cluster its topics with records, and a queue with leases and dead letters, as far as they are missing. */
+  async #furnish(): Promise<void> {
+    const call = (method: string, path: string, body: unknown, params = {}): Promise<unknown> =>
+      this.clients.call(this.#target(1), { method, path, body, params });
+    const queue = { topic: "a", group: "q" };
+    await Promise.all(
+      TOPICS.map((name) => call("POST", "/broker/topics", { name, partitions: 2 })),
+    );
+    const rules = { mode: "queue", dead_letter: "dead", from: "earliest" };
+    await call("PUT", "/broker/groups/:topic/:group", rules, queue);
+    const produce = [..."aaaaaabb"].map((topic, i) => ({
+      topic,
+      key: `k${i % 3}`,
+      value: { v: i },
+    }));
+    await call("POST", "/broker/txn", { produce });
+    const leased = await call("POST", "/broker/lease", { ...queue, limit: 2 });
+    const { messages = [] } = (leased ?? {}) as { messages?: { lease: string }[] };
+    const reject = messages.map(({ lease }) => ({ lease }));
+    await call("POST", "/broker/settle", { ...queue, reject });
+    await call("POST", "/broker/lease", { ...queue, limit: 2 });
+  }
+
+  /** Returns a function that draws the seed's requests. Many have the field of its focus, so that they build on each other. */
+  #drawer(): () => Drawn {
+    const values = this.#values;
+    const routes = this.#target(1).routes.filter(
+      (route) =>
+        route.tag !== "docs" &&
+        (this.#changesMembers || !isWrite(route) || !route.path.startsWith("/ha/membership")),
+    );
+    const all = [
+      ...routes.map((one) => ({ kinds: kindsOfRoute(one), draw: () => drawHttp(values, one) })),
+      ...ALL_APIS.map((one) => ({ kinds: kindsOfApi(one), draw: () => drawKafka(values, one) })),
+    ];
+    const focus = this.#changesMembers ? "nodeid" : values.focus;
+    const focused = all.filter(({ kinds }) => kinds.has(focus));
+    const favourites = Array.from({ length: 6 }, () => values.pick(all));
+    const sources = [all, favourites, focused, ...(this.#changesMembers ? [all] : [focused])];
+    return () => values.pick(values.pick(sources)).draw();
+  }
+
+  #storm(): void {
+    const [prng, values] = [this.#prng, this.#values];
+    const draw = this.#drawer();
+    const faultShare = values.pick([0, 0.02, 0.05]);
+    const deletionShare = values.pick([0, 0.02, 0.08]);
+    const earlier: Drawn[] = [];
+    const send = (request: Drawn): void => {
+      const patienceMs = prng.chance(0.05) ? values.pick([0, 3, 100]) : undefined;
+      this.clients.send(this.#target(0.85), request, patienceMs);
+    };
+    for (let sent = 0; sent < REQUESTS; sent++) {
+      if (prng.chance(faultShare)) this.#fault();
+      if (prng.chance(0.03)) void this.#furnish();
+      // A late copy of an earlier request, or a new one.
+      const request = sent > 0 && prng.chance(0.08) ? values.pick(earlier) : draw();
+      earlier.push(request);
+      const together = prng.chance(0.05) ? [request, request] : [request];
+      const topics = factsOf(request).get("topic");
+      if (topics !== undefined && prng.chance(deletionShare))
+        together.splice(prng.below(2), 0, deletion(`${values.pick(topics)}`));
+      for (const one of together) send(one);
+      this.#pass(values.pick([0, 0, 0, 1, 5, 30]));
+    }
+  }
+
+  #fault(): void {
+    const [cluster, values] = [this.#cluster, this.#values];
+    const member = (this.#prng.chance(0.5) && this.#leader()) || values.pick(cluster.nodes);
+    const node = this.#listeners.get(member);
+    const mayWipe = !this.#changesMembers && this.#isInStep();
+    const fault = values.pick(["isolate", "isolate", "stall", "kill", mayWipe ? "wipe" : "power"]);
+    if (node === undefined || this.#listeners.size === 1) return;
+    this.trace.event(fault, member.id);
+    const later = (mend: () => void) => this.#loop.after(values.pick([20, 400, 900]), mend);
+    if (fault === "isolate") {
+      cluster.isolate(member);
+      later(() => cluster.heal());
+    } else if (fault === "stall") {
+      member.isDiskHeld = true;
+      later(() => {
+        member.isDiskHeld = false;
+      });
+    } else {
+      node.kill();
+      this.clients.cutOff(node);
+      this.#listeners.delete(member);
+      if (fault === "kill") member.kill();
+      else if (fault === "power") member.powerLoss();
+      else member.wipe();
+      later(() => this.#start(member));
+    }
+  }
+
+  /** The nodes that belong to the cluster. */
+  #members(): SimMember[] {
+    const { voters = [], learners = [] } = this.#leader()?.replica.membership ?? {};
+    return this.#cluster.nodes.filter(({ id }) => [...voters, ...learners].includes(id));
+  }
+
+  /** Whether there is a leader, and every member is ready and has applied all of its log. */
+  #isInStep(): boolean {
+    const leader = this.#leader()?.replica;
+    if (leader === undefined || leader.membership.members.some((one) => one.isReturning))
+      return false;
+    return this.#members().every(
+      (member) =>
+        member.hasReplica &&
+        member.replica.isReady &&
+        !member.replica.raft.isFenced &&
+        member.replica.appliedIndex === leader.raft.lastIndex,
+    );
+  }
+
+  #calm(): void {
+    const { clients, trace } = this;
+    const cluster = this.#cluster;
+    trace.event("calm");
+    this.until(() => cluster.nodes.every(({ isUp, isDiskHeld }) => isUp && !isDiskHeld));
+    cluster.heal();
+    this.until(() => this.#isInStep());
+    this.#pass(400);
+    clients.isCalm = !this.#changesMembers;
+    for (const jumpMs of JUMPS_MS) {
+      // A request may wait behind others on its connection, and begin its own wait only after theirs.
+      for (let before = Infinity; clients.open.size > 0 && clients.open.size < before; ) {
+        before = clients.open.size;
+        this.#jump(jumpMs);
+      }
+    }
+    const [unanswered] = clients.open;
+    if (unanswered !== undefined) throw new Error(`${unanswered.name} gets no answer`);
+    this.#judgeRest();
+    this.until(() => this.#isInStep());
+    const hashes = new Set(this.#members().map(({ broker }) => broker.stateHash().hash));
+    trace.event("hash", [...hashes].join());
+    if (hashes.size !== 1) throw new Error(`The nodes have different states: ${cluster.state()}`);
+  }
+
+  /** Without requests, no node may hold anything for one, or go on working. */
+  #judgeRest(): void {
+    // The wait of a client that has left may last until its own deadline.
+    this.#jump(130_000);
+    const before = this.#loop.work;
+    this.#pass(IDLE_MS);
+    const work = this.#loop.work - before;
+    if (work > IDLE_WORK_MAX) throw new Error(`A loop spins: ${work} waits without a request`);
+    for (const node of this.#listeners.values())
+      for (const [what, count] of Object.entries(node.held()))
+        if (count !== 0) throw new Error(`${node.id} has ${count} ${what} without a request`);
+  }
+}

@@ -2,7 +2,7 @@
 // client that reconnects misses none. The `id` of an event is the batch id (log index) of the last entry that was sent
 // completely.
 
-import type { KeyChange, KeyChangesFound } from "../../broker/mod.ts";
+import { type KeyChange, type KeyChangesFound, WAITING_BROKER } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { decodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
@@ -145,6 +145,8 @@ class Watch implements StreamSource {
   async next(): Promise<NextPiece> {
     const { broker, lifecycle, reading, replyMemory } = this.#services;
     if (lifecycle.isStopping) return this.end("stopping");
+    // A re-sync may take long, and another node can go on at once.
+    if (broker === WAITING_BROKER) return this.end("not_ready");
     await replyMemory.room();
     if (this.#lastKey !== undefined) {
       const keys = await this.#keysAfter(this.#lastKey);

@@ -91,8 +91,10 @@ export const LIST_GROUPS = api({
     if (gateOf(call, "read") !== undefined)
       return { error: call.broker.status().hasLeader ? CODE.none : CODE.coordinatorNotAvailable };
     if (!filterOf(kinds)(GROUP_KIND)) return {};
+    const { broker } = call;
     const names = await storedNames(call);
-    const { kafkaGroups } = call.broker;
+    if (call.broker !== broker) return { error: CODE.coordinatorLoading };
+    const { kafkaGroups } = broker;
     for (const name of kafkaGroups.names()) {
       const isEmpty = kafkaGroups.group(name)?.state === "Empty";
       if (isEmpty ? call.grant.isUnscoped : coversMembers(call, name)) names.add(name);

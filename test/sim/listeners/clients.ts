@@ -1,7 +1,9 @@
 // Sends requests to the listeners of simulated nodes, and judges each reply.
 
+import * as v from "valibot";
 import { CODE } from "../../../src/kafka/codes.ts";
 import type { Connection } from "../../../src/kafka/connection.ts";
+import { InvariantError } from "../../../src/lib/assert.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import type { Trace } from "../trace.ts";
 import type { EventLoop } from "./event-loop.ts";
@@ -116,8 +118,8 @@ export class Clients {
     if (patienceMs !== undefined) leaveAfter(patienceMs);
     const route = node.routes.find((one) => one.method === method && one.path === path);
     const exchange = async (): Promise<unknown> => {
-      const reply = await route?.serve(request, drawn.params ?? {});
-      if (reply === undefined) throw new Error(`${open.name} has no route`);
+      if (route === undefined) throw new Error("There is no such route");
+      const reply = await route.serve(request, drawn.params ?? {});
       const type = reply.headers.get("content-type") ?? "";
       const isJson = type.startsWith("application/json");
       // A stream of events has no end.
@@ -126,6 +128,11 @@ export class Clients {
       const json = isJson && text !== undefined ? JSON.parse(text) : undefined;
       this.#claim(reply.status !== 500, open, `gets 500: ${text}`);
       this.#claim(!this.isCalm || json?.error !== "timeout", open, "gets nothing but a timeout");
+      if (reply.status === 200 && json !== undefined && typeof route.reply !== "string") {
+        const [issue] = v.safeParse(route.reply, json).issues ?? [];
+        const wrong = issue && `${v.getDotPath(issue)}: ${issue.message}`;
+        this.#claim(wrong === undefined, open, `gets a reply against its schema: ${wrong}`);
+      }
       const facts = reply.ok
         ? gather(factsOf(drawn), method === "GET" && !path.startsWith("/broker") ? {} : json)
         : undefined;
@@ -180,6 +187,8 @@ export class Clients {
           open,
           `gets UNKNOWN_SERVER_ERROR: ${shown(reply)}`,
         );
+        const isStuck = this.isCalm && errors.includes(CODE.requestTimedOut);
+        this.#claim(!isStuck, open, "gets nothing but a timeout");
         const isGood =
           errors.length > 0 &&
           errors.every((code) => code === CODE.none || code === CODE.memberIdRequired);
@@ -216,7 +225,8 @@ async function textOf({ body }: Response, left: AbortSignal): Promise<string | u
   try {
     for (let next = await reader.read(); !next.done; next = await reader.read())
       pieces.push(Buffer.from(next.value));
-  } catch {
+  } catch (error) {
+    if ([TypeError, RangeError, InvariantError].some((bug) => error instanceof bug)) throw error;
     return undefined;
   }
   return left.aborted ? undefined : Buffer.concat(pieces).toString();

@@ -125,13 +125,21 @@ function drawValue(
   const kind = kindOf(name, names.at(-2));
   if (!isItem && dialect.nullable.has(names.join())) {
     const isUsuallyNull = ["id", "instanceid", "assignments"].includes(kind) && !values.knows(kind);
-    if (values.prng.chance(isUsuallyNull ? 0.5 : 0.05)) return null;
+    if (
+      values.prng.chance(
+        isUsuallyNull ? (kind === "id" && values.focus === "id" ? 0.2 : 0.7) : 0.05,
+      )
+    )
+      return null;
   }
   if (Array.isArray(shape)) {
     const isLeftOut = shape.length === 0 || (kind === "assignments" && values.prng.chance(0.6));
     return isLeftOut ? [] : values.list(() => drawValue(values, dialect, shape[0], names, true));
   }
   if (shape === true) return values.prng.chance(name === "isDryRun" ? 0.1 : 0.5);
+  // Most earlier requests name the queue, which Kafka's clients cannot join.
+  if (shape === "#text" && kind === "group" && !values.knows("memberid") && values.prng.chance(0.7))
+    return "g";
   if (shape === "#text") return values.text(kind);
   if (shape === "#uuid") return new Uint8Array(16).fill(values.isOdd() ? 1 : 0);
   if (shape === "#bytes") return bytesOf(values, dialect, kind);

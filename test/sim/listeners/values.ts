@@ -97,6 +97,8 @@ const NUMBERS: Readonly<Record<string, readonly number[]>> = {
   sessionid: [0],
   sessionepoch: [-1, 0],
   sessionms: [6000, 10_000],
+  timeoutms: [0, 20, 1000, 5000, 5000, 60_000],
+  rebalancems: [0, 1, 20, 20, 1000],
   maxbytes: [1, 100, 100_000],
 };
 const ANY_NUMBERS = [0, 1, 1, 2, 3, 10];
@@ -175,7 +177,11 @@ export class Values {
     const shared = (facts: Facts): number =>
       wanted.intersection(facts).size + (facts.has(this.focus) ? FOCUS_WEIGHT : 0);
     this.#followed = undefined;
-    for (let looks = this.pick([0, 1, 8, 32, 64]); looks > 0 && candidates.length > 0; looks--) {
+    for (
+      let looks = this.pick([0, 1, 8, 32, 64, 64, 64]);
+      looks > 0 && candidates.length > 0;
+      looks--
+    ) {
       const facts = this.pick(candidates);
       if (this.#followed === undefined || shared(facts) > shared(this.#followed))
         this.#followed = facts;

@@ -17,6 +17,7 @@ import { configOf, Listeners } from "./node.ts";
 import { TOPICS, Values } from "./values.ts";
 
 const REQUESTS = 80;
+const OPENERS: Readonly<Record<string, string>> = { id: "InitProducerId", memberid: "JoinGroup" };
 /** Milliseconds by which all clocks jump, one after another, while requests wait. A session of a Kafka group may last 30 minutes. */
 const JUMPS_MS = [10_000, 130_000, 1_900_000, 1_900_000];
 /** Most waits and immediate callbacks of all nodes in `IDLE_MS` without requests. */
@@ -42,6 +43,7 @@ export class ListenerWorld {
   readonly #config: (typeof CONFIGS)[number];
   /** A seed either changes the membership or wipes disks: both together can lose the only copy of the log. */
   readonly #changesMembers: boolean;
+  #lagging: SimMember | undefined;
 
   constructor(seed: number, keepTrace: boolean) {
     this.#prng = new Prng(seed).fork("listeners");
@@ -52,7 +54,7 @@ export class ListenerWorld {
     this.#config = values.pick(CONFIGS);
     this.#changesMembers = this.#prng.chance(0.1);
     const options = {
-      catchUpBytes: values.pick([1, 1000, 2 ** 30]),
+      catchUpBytes: values.pick([1, 1, 2 ** 30]),
       latencyMsMax: values.pick([1, 2, 10]),
     };
     this.#cluster = new SimCluster(options, seed);
@@ -70,6 +72,7 @@ export class ListenerWorld {
       this.#loop.after(0, tick, TICK_MS);
       this.until(() => this.#leader()?.broker.featureLevel === FEATURE_LEVEL && this.#isInStep());
       waitFor(this, this.#furnish());
+      this.#open();
       this.#storm();
       this.#calm();
     } finally {
@@ -94,11 +97,11 @@ export class ListenerWorld {
   }
 
   /** Sets all clocks forward, as if all machines had been paused, and lets the nodes notice. */
-  #jump(elapsedMs: number): void {
+  #jump(elapsedMs: number, noticeMs = IDLE_MS): void {
     this.trace.event("jump", `${elapsedMs}`);
     this.#cluster.network.advance(elapsedMs);
     this.#cluster.nowMs += elapsedMs;
-    this.#pass(IDLE_MS);
+    this.#pass(noticeMs);
   }
 
   #leader(): SimMember | undefined {
@@ -119,6 +122,13 @@ export class ListenerWorld {
     this.#listeners.set(member, node);
     member.listeners = node;
     member.start();
+  }
+
+  #stopListeners(member: SimMember): void {
+    const node = this.#listeners.get(member) as Listeners;
+    node.kill();
+    this.clients.cutOff(node);
+    this.#listeners.delete(member);
   }
 
   /** Gives the cluster its topics with records, and a queue with leases and dead letters, as far as they are missing. */
@@ -163,19 +173,32 @@ export class ListenerWorld {
     return () => values.pick(values.pick(sources)).draw();
   }
 
+  /** Sends a few of the Kafka requests without whose replies the others of the seed's focus are all refused. */
+  #open(): void {
+    const api = ALL_APIS.find(({ name }) => name === OPENERS[this.#values.focus]);
+    for (let i = 0; api !== undefined && i < 4; i++) {
+      this.clients.send(this.#target(1), drawKafka(this.#values, api));
+      this.#pass(40);
+    }
+  }
+
   #storm(): void {
     const [prng, values] = [this.#prng, this.#values];
     const draw = this.#drawer();
-    const faultShare = values.pick([0, 0.02, 0.05]);
+    const faultShare = values.pick([0, 0.03, 0.06]);
     const deletionShare = values.pick([0, 0.02, 0.08]);
+    const jumpShare = values.pick([0, 0, 0.02, 0.06]);
     const earlier: Drawn[] = [];
     const send = (request: Drawn): void => {
       const patienceMs = prng.chance(0.05) ? values.pick([0, 3, 100]) : undefined;
-      this.clients.send(this.#target(0.85), request, patienceMs);
+      const lagging = prng.chance(0.3) && this.#lagging && this.#listeners.get(this.#lagging);
+      this.clients.send(lagging || this.#target(0.85), request, patienceMs);
     };
     for (let sent = 0; sent < REQUESTS; sent++) {
       if (prng.chance(faultShare)) this.#fault();
       if (prng.chance(0.03)) void this.#furnish();
+      // Leases and sessions end, and a group that waits for more members begins.
+      if (prng.chance(jumpShare)) this.#jump(values.pick([1000, 3500, 3500, 12_000]), 20);
       // A late copy of an earlier request, or a new one.
       const request = sent > 0 && prng.chance(0.08) ? values.pick(earlier) : draw();
       earlier.push(request);
@@ -191,13 +214,13 @@ export class ListenerWorld {
   #fault(): void {
     const [cluster, values] = [this.#cluster, this.#values];
     const member = (this.#prng.chance(0.5) && this.#leader()) || values.pick(cluster.nodes);
-    const node = this.#listeners.get(member);
     const mayWipe = !this.#changesMembers && this.#isInStep();
-    const fault = values.pick(["isolate", "isolate", "stall", "kill", mayWipe ? "wipe" : "power"]);
-    if (node === undefined || this.#listeners.size === 1) return;
+    const fault = values.pick(["isolate", "lag", "stall", "kill", mayWipe ? "wipe" : "power"]);
+    if (!member.isUp || this.#listeners.size === 1) return;
     this.trace.event(fault, member.id);
     const later = (mend: () => void) => this.#loop.after(values.pick([20, 400, 900]), mend);
-    if (fault === "isolate") {
+    if (fault === "lag") this.#lag(member);
+    else if (fault === "isolate") {
       cluster.isolate(member);
       later(() => cluster.heal());
     } else if (fault === "stall") {
@@ -206,14 +229,24 @@ export class ListenerWorld {
         member.isDiskHeld = false;
       });
     } else {
-      node.kill();
-      this.clients.cutOff(node);
-      this.#listeners.delete(member);
+      this.#stopListeners(member);
       if (fault === "kill") member.kill();
       else if (fault === "power") member.powerLoss();
       else member.wipe();
       later(() => this.#start(member));
     }
+  }
+
+  /** Lets a node miss whole segments, so that it may be re-synced while its listeners serve. */
+  #lag(member: SimMember): void {
+    this.#cluster.isolate(member);
+    const params = { topic: "b" };
+    const request = { method: "POST", path: "/broker/topics/:topic/produce", params };
+    for (let i = 0; i < 24; i++)
+      this.clients.send(this.#target(1), { ...request, body: "x".repeat(8000) });
+    this.#pass(150);
+    this.#loop.after(this.#values.pick([0, 30]), () => this.#cluster.heal());
+    this.#lagging = member;
   }
 
   /** The nodes that belong to the cluster. */
@@ -255,6 +288,11 @@ export class ListenerWorld {
     const [unanswered] = clients.open;
     if (unanswered !== undefined) throw new Error(`${unanswered.name} gets no answer`);
     this.#judgeRest();
+    // One node computes its state again from its files.
+    const restarted = this.#values.pick(cluster.nodes);
+    this.#stopListeners(restarted);
+    restarted.kill();
+    this.#start(restarted);
     this.until(() => this.#isInStep());
     const hashes = new Set(this.#members().map(({ broker }) => broker.stateHash().hash));
     trace.event("hash", [...hashes].join());

@@ -6,7 +6,7 @@ import { runListenerSeed } from "./listeners/run-seed.ts";
 
 const QUICK_SEEDS = 30;
 /** Most seeds in the search for a planted bug. A new route or field changes what every seed draws. */
-const SEARCHED_SEEDS = 400;
+const SEARCHED_SEEDS = 1000;
 const SYMPTOMS: Record<ListenerBug, RegExp> = {
   endless_redrive: /redrive.*(timeout|no answer)|spins|circles/,
   lease_settled_twice: /must be settled under only one lease/,

@@ -136,6 +136,10 @@ export class Clients {
       const facts = reply.ok
         ? gather(factsOf(drawn), method === "GET" && !path.startsWith("/broker") ? {} : json)
         : undefined;
+      // Only leases that were handed out are worth following. Those that a request has named are mostly over.
+      const leases = gather(new Map(), json?.messages).get("lease");
+      if (leases === undefined) facts?.delete("lease");
+      else facts?.set("lease", leases);
       this.#end(open, `${reply.status} ${json?.error ?? ""}`, facts);
       return json;
     };

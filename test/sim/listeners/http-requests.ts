@@ -58,7 +58,7 @@ export function drawHttp(values: Values, doc: RouteDoc): HttpRequest {
   values.begin(shape.kinds);
   const draw = (schema: Schema, extras: number): Record<string, unknown> =>
     drawValue({ values, extras, defs: schema.$defs }, schema, []) as Record<string, unknown>;
-  const extras = values.pick([0.5, 1, 3]);
+  const extras = values.pick([0.2, 0.5, 1, 3]);
   const texts = (drawn: object, spell: (text: string) => string): Record<string, string> =>
     Object.fromEntries(Object.entries(drawn).map(([name, value]) => [name, spell(`${value}`)]));
   const accept = values.pick(["*/*", ...(doc.otherForms ?? [])]);
@@ -178,7 +178,7 @@ function objectOf(drawing: Drawing, schema: Schema, names: readonly string[]): o
     schema.required?.includes(name) === true ||
     ((kindOf(name) === values.focus || kindsIn(member).has(values.focus)) &&
       names.length === 0 &&
-      values.prng.chance(0.5)) ||
+      values.prng.chance(0.7)) ||
     (names.length < DEPTH_MAX &&
       // A record or a key needs its value, although the schema allows it in two forms.
       values.prng.chance(name === "value" ? 0.9 : name === "value_b64" ? 0.1 : share));

@@ -150,11 +150,13 @@ export class Values {
   readonly #oddShare: number;
   readonly #earlier: Facts[] = [];
   #followed: Facts | undefined;
+  /** Whether the request keeps to the one that it follows. One stray value among many would get most long requests refused. */
+  #isFaithful = false;
 
   constructor(prng: Prng) {
     this.prng = prng;
     this.focus = this.pick(FOCUSES);
-    this.#oddShare = this.pick([0.01, 0.05, 0.15]);
+    this.#oddShare = this.pick([0.03, 0.1, 0.25]);
   }
 
   pick<T>(items: readonly T[]): T {
@@ -163,7 +165,7 @@ export class Values {
 
   /** Whether the next value is an extreme or an unusual one. */
   isOdd(): boolean {
-    return this.prng.chance(this.#oddShare);
+    return !this.#isFaithful && this.prng.chance(this.#oddShare);
   }
 
   /** Notes what a successful request and its reply have named. */
@@ -173,12 +175,13 @@ export class Values {
 
   /** Begins a request with these kinds of fields. It follows up on an earlier one, more likely on one that has many of them. */
   begin(wanted: ReadonlySet<string>): void {
-    const candidates = this.#earlier.slice(-this.pick([3, MEMORY, MEMORY, MEMORY]));
+    this.#isFaithful = this.prng.chance(0.5);
+    const candidates = this.#earlier.slice(this.#isFaithful ? 0 : -this.pick([3, MEMORY]));
     const shared = (facts: Facts): number =>
       wanted.intersection(facts).size + (facts.has(this.focus) ? FOCUS_WEIGHT : 0);
     this.#followed = undefined;
     for (
-      let looks = this.pick([0, 1, 8, 32, 64, 64, 64]);
+      let looks = this.#isFaithful ? 64 : this.pick([0, 1, 8, 64]);
       looks > 0 && candidates.length > 0;
       looks--
     ) {
@@ -195,7 +198,9 @@ export class Values {
 
   #known(kind: string, type: "string" | "number"): unknown {
     const known = this.#followed?.get(kind)?.filter((value) => typeof value === type) ?? [];
-    return known.length > 0 && this.prng.chance(0.9) ? this.pick(known) : undefined;
+    return known.length > 0 && (this.#isFaithful || this.prng.chance(0.9))
+      ? this.pick(known)
+      : undefined;
   }
 
   text(kind: string): string {
@@ -215,7 +220,7 @@ export class Values {
 
   /** A list, which may be empty or repeat its items. */
   list<T>(item: () => T, min = 0, max = Infinity): T[] {
-    const wanted = this.pick(this.isOdd() ? [0, 0, 12] : [1, 1, 1, 2, 3]);
+    const wanted = this.pick(this.isOdd() ? [0, 0, 12] : [1, 1, 2, 2, 3]);
     const items: T[] = [];
     while (items.length < Math.max(min, Math.min(max, wanted)))
       items.push(items.length > 0 && this.prng.chance(0.3) ? this.pick(items) : item());

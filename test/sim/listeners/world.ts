@@ -151,6 +151,7 @@ export class ListenerWorld {
     const { messages = [] } = (leased ?? {}) as { messages?: { lease: string }[] };
     const reject = messages.map(({ lease }) => ({ lease }));
     await call("POST", "/broker/settle", { ...queue, reject });
+    await call("POST", "/broker/lease", { ...queue, limit: 1 });
     await call("POST", "/broker/lease", { ...queue, limit: 2 });
   }
 

@@ -127,7 +127,9 @@ export class Clients {
       const text = await textOf(reply, left.signal);
       const json = isJson && text !== undefined ? JSON.parse(text) : undefined;
       this.#claim(reply.status !== 500, open, `gets 500: ${text}`);
-      this.#claim(!this.isCalm || json?.error !== "timeout", open, "gets nothing but a timeout");
+      // One jump of the clocks can pass both the end of a long poll and its deadline.
+      const isStuck = this.isCalm && json?.error === "timeout" && !factsOf(drawn).has("waitms");
+      this.#claim(!isStuck, open, "gets nothing but a timeout");
       if (reply.status === 200 && json !== undefined && typeof route.reply !== "string") {
         const [issue] = v.safeParse(route.reply, json).issues ?? [];
         const wrong = issue && `${v.getDotPath(issue)}: ${issue.message}`;

@@ -27,6 +27,8 @@ interface Line {
   readonly connection: Connection;
   readonly waiting: { readonly open: Open; readonly request: KafkaRequest }[];
   hasLeft?: boolean;
+  /** When the last reply came, after which the next request could begin. */
+  repliedMs?: number;
 }
 
 const TEXT_SHOWN = 400;
@@ -53,6 +55,7 @@ export class Clients {
   succeeded = 0;
   /** Set once the cluster has been whole for so long that a timeout means that something is stuck. */
   isCalm = false;
+  wholeSinceMs = 0;
   readonly #values: Values;
   readonly #loop: EventLoop;
   readonly #trace: Trace;
@@ -193,7 +196,9 @@ export class Clients {
           open,
           `gets UNKNOWN_SERVER_ERROR: ${shown(reply)}`,
         );
-        const isStuck = this.isCalm && errors.includes(CODE.requestTimedOut);
+        const hadTime = (line.repliedMs ?? 0) <= this.wholeSinceMs;
+        const isStuck = this.isCalm && hadTime && errors.includes(CODE.requestTimedOut);
+        line.repliedMs = this.#trace.now;
         this.#claim(!isStuck, open, "gets nothing but a timeout");
         const isGood =
           errors.length > 0 &&

@@ -277,6 +277,7 @@ export class ListenerWorld {
     this.until(() => cluster.nodes.every(({ isUp, isDiskHeld }) => isUp && !isDiskHeld));
     cluster.heal();
     this.until(() => this.#isInStep());
+    clients.wholeSinceMs = trace.now;
     this.#pass(400);
     clients.isCalm = !this.#changesMembers;
     for (const jumpMs of JUMPS_MS) {

@@ -31,6 +31,7 @@ import { BrokerNumbers, type KafkaBrokers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
 import { EncodedProducer } from "./kafka/produce-encoded.ts";
 import { Sequences } from "./kafka/sequences.ts";
+import { type TransactionViewApi, TransactionViews } from "./kafka/transaction-views.ts";
 import { WantedTopics } from "./kafka/wanted-topics.ts";
 import { KeyShares } from "./key-shares.ts";
 import type { KeyBudget, KvLimits } from "./kv/key-budget.ts";
@@ -74,6 +75,7 @@ export class Broker {
   readonly groupMembers: MemberApi;
   readonly kafkaGroups: KafkaGroupApi;
   readonly kafkaTransactions: KafkaTransactions;
+  readonly transactionViews: TransactionViewApi;
   readonly keyShares: KeyShares;
   readonly queues: QueueApi;
   readonly sequences: Sequences;
@@ -105,7 +107,6 @@ export class Broker {
     this.records = new RecordReads(replica, rocket);
     this.#producer = new Producer(replica, this.rocket);
     this.sequences = new Sequences(replica, tuning);
-    this.#encoded = new EncodedProducer(replica, this.#producer, this.sequences);
     this.#numbers = new BrokerNumbers(replica, tuning);
     this.#batches = new BatchProducer(replica, this.#producer, this.rocket);
     this.#keyValues = new KeyValues(replica, limits, tuning);
@@ -132,8 +133,16 @@ export class Broker {
       rules,
     });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
-    const parts = { replica, producer: this.#producer, sequences: this.sequences };
-    this.kafkaTransactions = new KafkaTransactions({ ...parts, groups: groups.kafka }, tuning);
+    const [producer, sequences] = [this.#producer, this.sequences];
+    const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
+    this.kafkaTransactions = new KafkaTransactions(parts, tuning);
+    this.transactionViews = new TransactionViews(replica.state, tuning);
+    this.#encoded = new EncodedProducer(
+      replica,
+      producer,
+      sequences,
+      this.kafkaTransactions.logged,
+    );
     replica.events = this.#eventsFor(members, queues);
   }
 
@@ -225,6 +234,13 @@ export class Broker {
       nextOffset: topic?.nextOffset[partition] ?? 0,
       bytes: topic === undefined ? 0 : storedBytesOf(topic, partition),
     };
+  }
+
+  /** The offset after a partition's last record, also of an open transaction. Offsets up to it are valid, but not readable yet. */
+  writtenOffset(topicId: number, partition: number): number {
+    const topic = this.replica.state.byId(topicId);
+    if (topic?.mode === "rocket") return this.rocket.range(topic, partition).nextOffset;
+    return topic?.writtenOffset[partition] ?? 0;
   }
 
   /** A topic's committed offsets, sorted by consumer group name and partition. Starts at the first group, or after the group `after`. */

@@ -4,6 +4,7 @@ import type { PassedRecords } from "../log/mod.ts";
 import { ColdFailure, coldWait } from "../model/cold-reads.ts";
 import type { RecordSlice } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
+import { hideAborted, holeSlice } from "./hide-aborted.ts";
 import type { RecordBatch } from "./record-batch.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
@@ -80,28 +81,42 @@ export class RecordReads {
     const startOffset = topic?.startOffset[partition] ?? 0;
     const nextOffset = topic?.nextOffset[partition] ?? 0;
     const isCold = this.isCold(topicId, partition, offset);
+    // Packs have holes for aborted records.
+    const ranges = isCold ? undefined : topic?.ranges.get(partition);
+    const behind =
+      offset < startOffset ? offset : (ranges?.abortedTo(offset, nextOffset) ?? offset);
+    if (behind > offset)
+      return { slices: [holeSlice(offset, behind - offset, 0)], startOffset, nextOffset };
     const slices = isCold
       ? this.cold.read(request)
       : this.#replica.log.reader.read({
           ...request,
+          passed: request.passed && topic?.ranges.size === 0 ? request.passed : undefined,
           endOffset: nextOffset,
           mayCutChunks: true,
           mayHaveHoles: topic?.settings.mayHaveHoles,
         });
-    if (!(slices instanceof Promise)) return { slices, startOffset, nextOffset };
+    const visible = (found: readonly RecordSlice[]): readonly RecordSlice[] =>
+      ranges === undefined
+        ? found
+        : found
+            .filter(({ baseOffset }) => baseOffset < nextOffset)
+            .map((slice) => hideAborted(slice, ranges, nextOffset));
+    if (!(slices instanceof Promise)) return { slices: visible(slices), startOffset, nextOffset };
     // The partition's start offset may have risen during the read, so return the current start offset.
     const batchOf = (found: readonly RecordSlice[]): RecordBatch => ({
-      slices: found,
+      slices: visible(found),
       startOffset: Math.max(startOffset, this.#startOf(topicId, partition)),
       nextOffset,
     });
-    // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
     if (!isCold)
-      return slices.then((found) =>
-        found.length === 0 && this.isCold(topicId, partition, offset)
-          ? this.read(request)
-          : batchOf(found),
-      );
+      return slices.then((found) => {
+        // Aborted ranges are forgotten once their records are deleted or packed.
+        const isUnsure = ranges !== undefined && offset < this.localStart(topicId, partition);
+        if (found.length > 0 && !isUnsure) return batchOf(found);
+        // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
+        return this.isCold(topicId, partition, offset) ? this.read(request) : batchOf([]);
+      });
     return coldWait(slices).then(batchOf, (error: unknown) => {
       if (this.isCold(topicId, partition, offset)) throw error;
       return batchOf([]);

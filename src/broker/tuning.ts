@@ -131,14 +131,24 @@ export interface BrokerTuning {
   readonly withdrawAfterMs: number;
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
-  /** Maximum memory of all open transactions. */
+  /** A new leader gives each open transaction at least this many more milliseconds. */
+  readonly transactionGraceMs: number;
+  /** Maximum memory of all open transactions: their positions, and below `FEATURE.loggedTransactions` their records. */
   readonly stagedBytesMax: number;
+  /** Maximum number of ranges of offsets that belong to open and aborted transactions. */
+  readonly transactionRangesMax: number;
+  /** Most ranges that the leader removes in one step. */
+  readonly rangesSweptMax: number;
+  /** Number of transactional ids, and their bytes, beyond which the leader forgets the oldest ended ones. */
   readonly transactionalIdsMax: number;
+  readonly transactionalIdsBytesMax: number;
+  /** That number below `FEATURE.loggedTransactions`. */
+  readonly stagedIdsMax: number;
+  /** Most ended transactional ids in a list. */
+  readonly listedIdsMax: number;
   readonly transactionalIdBytesMax: number;
   /** The leader forgets a transactional id after this time without a transaction. */
   readonly transactionalIdIdleMsMax: number;
-  /** The same while more than half of `transactionalIdsMax` are in use. Longer than `transactionMsMax`. */
-  readonly transactionalIdIdleMsMin: number;
 
   // -- limits of backups
   readonly backupsMax: number;
@@ -221,10 +231,15 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   withdrawAfterMs: 2000,
   transactionMsMax: 900_000,
   stagedBytesMax: 64 << 20,
-  transactionalIdsMax: 10_000,
+  transactionGraceMs: 60_000,
+  transactionRangesMax: 2_000_000,
+  rangesSweptMax: 5000,
+  transactionalIdsMax: 1_000_000,
+  transactionalIdsBytesMax: 112 << 20,
+  stagedIdsMax: 10_000,
+  listedIdsMax: 20_000,
   transactionalIdBytesMax: 512,
   transactionalIdIdleMsMax: 7 * 86_400_000,
-  transactionalIdIdleMsMin: 3_600_000,
 
   backupsMax: 2,
   backupPieceBytes: 256 << 10,

@@ -16,6 +16,8 @@ export interface KafkaConfig {
   readonly advertisedPort: number | undefined;
   /** Number of partitions of a topic that a Kafka client creates without naming a number. */
   readonly partitions: number;
+  /** The longest timeout that a producer may choose for its transactions. */
+  readonly transactionMsMax: number;
 }
 
 /** Whether a host stands for every address of the machine, so that no client can dial it. */
@@ -42,6 +44,7 @@ export function kafkaOf(
     advertisedHost: advertised?.host ?? (isWildcard(host) ? anyHost() : host),
     advertisedPort: advertised?.port,
     partitions: settings.RF_KAFKA_PARTITIONS,
+    transactionMsMax: settings.RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS,
   };
 }
 

@@ -14,8 +14,8 @@ const READ_BUFFER_BYTES = 25 * MIB;
 const QUEUE_BYTES = 300_000_000;
 /** 200,000 pairs of idempotent producer and partition, in a buffer that doubles, with their hash table. */
 const PRODUCER_BYTES = 32 * MIB;
-/** The records and positions of Kafka's open transactions. */
-const TRANSACTION_BYTES = 64 * MIB;
+/** Kafka's open transactions (64 MiB), a million transactional ids (160), and two million ranges in arrays that double (96). */
+const TRANSACTION_BYTES = 320 * MIB;
 /** The table of compaction by key, with its header. */
 const KEY_MAP_BYTES = 16 * MIB;
 const GROUP_BYTES = 200;

@@ -66,6 +66,12 @@ export const ConfigSchema = v.object({
     PARTITIONS_PER_TOPIC_MAX,
     "Partitions of a topic that a Kafka client creates without naming a number, for example by producing to it.",
   ),
+  RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS: duration(
+    900_000,
+    1,
+    2 ** 31 - 1,
+    "The longest `transaction.timeout.ms` that a Kafka producer may choose, like Kafka's `transaction.max.timeout.ms`. An open transaction holds back the readers of its partitions for up to that long. Flink's default needs one hour. The leader's value counts.",
+  ),
   RF_DATA_DIR: directory(
     "./data",
     "The data directory, which holds the log. Only one process at a time can use it.",

@@ -17,6 +17,8 @@ export interface Call {
   readonly clientId: string;
   /** The client's IP address. */
   readonly clientHost: string;
+  /** When the connection was opened, as `performance.now()`. */
+  readonly connectedMs: number;
   /** Aborted when the connection closes. */
   readonly signal: AbortSignal;
 }

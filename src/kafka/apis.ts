@@ -3,6 +3,12 @@
 import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "./admin/records.ts";
 import { ALTER_CONFIGS, DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "./admin/settings.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "./admin/topics.ts";
+import {
+  DESCRIBE_PRODUCERS,
+  DESCRIBE_TRANSACTIONS,
+  LIST_TRANSACTIONS,
+  WRITE_TXN_MARKERS,
+} from "./admin/transactions.ts";
 import type { Api, ConnectionCall } from "./api.ts";
 import { FETCH } from "./fetch.ts";
 import { GROUP_APIS } from "./groups/apis.ts";
@@ -38,4 +44,8 @@ export const APIS: readonly Api<unknown, unknown, ConnectionCall>[] = [
   ALTER_CONFIGS,
   INCREMENTAL_ALTER_CONFIGS,
   DESCRIBE_LOG_DIRS,
+  DESCRIBE_PRODUCERS,
+  DESCRIBE_TRANSACTIONS,
+  LIST_TRANSACTIONS,
+  WRITE_TXN_MARKERS,
 ];

@@ -63,7 +63,9 @@ export const CODE = {
   groupSubscribedToTopic: 86,
   invalidRecord: 87,
   unstableOffsetCommit: 88,
+  producerFenced: 90,
   unknownTopicId: 100,
+  transactionalIdNotFound: 105,
 } as const;
 
 /** Stands for the error with which a client looks for the leader again, which depends on the kind of request. */

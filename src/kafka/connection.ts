@@ -67,10 +67,10 @@ export class Connection implements Line {
   #state: "open" | "leaving" | "gone" | "closed" = "open";
   #isPaused = false;
   #isPumping = false;
-  readonly #openedMs = performance.now();
+  readonly openedMs = performance.now();
   /** Set by every step forward, and turned into a time by `look`, so that requests do not read the clock. */
   #hasMoved = false;
-  #movedMs = this.#openedMs;
+  #movedMs = this.openedMs;
   #endMs = Infinity;
 
   constructor(socket: Socket<unknown>, owner: Owner) {
@@ -331,7 +331,7 @@ export class Connection implements Line {
   #faultAt(nowMs: number): Dismissed | undefined {
     const stillMs = nowMs - this.#movedMs;
     if (!this.session.isKnown)
-      return nowMs - this.#openedMs > tuning.AUTHENTICATION_MS
+      return nowMs - this.openedMs > tuning.AUTHENTICATION_MS
         ? new Dismissed("unauthenticated", "The client has not authenticated in time")
         : undefined;
     if (this.session.grant === undefined)

@@ -21,6 +21,7 @@ export interface Line {
   readonly shared: Shared;
   readonly session: Session;
   readonly clientHost: string;
+  readonly openedMs: number;
   readonly signal: AbortSignal;
   letNextBegin(exchange: Exchange, batches: number): void;
   answered(exchange: Exchange): void;
@@ -82,6 +83,10 @@ export class Exchange implements ConnectionCall {
 
   get clientHost(): string {
     return this.#line.clientHost;
+  }
+
+  get connectedMs(): number {
+    return this.#line.openedMs;
   }
 
   get signal(): AbortSignal {

@@ -1,4 +1,4 @@
-// Produce: converts each partition's batch, submits it, and answers when all are committed, or staged in their transaction.
+// Produce: converts each partition's batch, submits it, and answers when all are committed.
 
 import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -12,6 +12,7 @@ import { tooLarge } from "./batches/unpacked.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
+import { errorOf, senderOf } from "./transactions.ts";
 import {
   bytes,
   type Given,
@@ -61,6 +62,12 @@ const RETRIED: ReadonlySet<number> = new Set([
   CODE.requestTimedOut,
   CODE.notEnoughReplicas,
   CODE.storageError,
+]);
+
+/** The errors of a partition for those of the coordinator. */
+const OF_COORDINATOR: ReadonlyMap<number, number> = new Map([
+  [CODE.notCoordinator, CODE.notLeader],
+  [CODE.coordinatorLoading, CODE.notEnoughReplicas],
 ]);
 
 const NO_BYTES = new Uint8Array(0);
@@ -236,6 +243,9 @@ class Produce {
     encoded.producerId = header.producerId;
     encoded.epoch = header.epoch;
     encoded.sequence = header.sequence;
+    encoded.transaction = 0;
+    encoded.mayLeaveGap = false;
+    encoded.appendMs = -1;
     part.records = NO_BYTES;
     part.topicId = topic.id;
     part.count = header.count;
@@ -244,29 +254,30 @@ class Produce {
     part.startOffset = broker.partition(topic.id, part.index).startOffset;
     this.#open += 1;
     const refusal = header.isTransactional
-      ? this.#stage(part)
+      ? this.#transact(part)
       : writes.submit(part, broker, encoded);
     encoded.body = NO_BYTES;
     if (refusal !== undefined) {
       this.#open -= 1;
       throw refused(refusal);
     }
-    if (isAppendTime && !header.isTransactional) part.appendMs = encoded.appendMs;
+    if (isAppendTime) part.appendMs = encoded.appendMs;
   }
 
-  /** Adds the converted batch to its transaction. Its records get their offsets at the commit, so the reply has none. */
-  #stage(part: Part): Refusal | undefined {
-    const { broker, grant } = this.#call;
+  /** Adds the converted batch to its transaction. */
+  #transact(part: Part): Refusal | undefined {
+    const call = this.#call;
     const { producerId, epoch } = encoded;
     const id = this.#transactionalId;
     if (id === null)
       return refuse("invalid_parameter", "A transactional batch needs a transactional id");
-    const sender = { id, producerId, epoch, scope: grant.scopeName };
-    const staged = broker.kafkaTransactions.stage(sender, encoded, part.valueBytes);
-    if (!(staged instanceof Promise)) return staged;
-    void inTime(this.#call, staged).then((outcome) => {
-      const error = outcome.ok ? CODE.none : CODE[outcome.error];
-      part.end(error === CODE.notCoordinator ? CODE.notLeader : error, false);
+    const sender = senderOf(call, { id, producerId, epoch }, call.version >= 12);
+    const decided = call.broker.kafkaTransactions.admit(sender, encoded, part.valueBytes);
+    if (decided === undefined) return call.writes.submit(part, call.broker, encoded);
+    if (!(decided instanceof Promise)) return decided;
+    void inTime(call, decided).then((outcome) => {
+      const error = errorOf(outcome);
+      part.end(OF_COORDINATOR.get(error) ?? error, false);
     });
     return undefined;
   }
@@ -280,6 +291,14 @@ class Produce {
     part.culprits = culprits.map((index) => ({ index, message }));
     this.#failed(part);
     // An unknown producer may begin at any sequence number, so its next batch in flight would overtake this one.
+    const { broker } = this.#call;
+    const topicId = header?.isTransactional ? broker.topic(part.topic)?.id : undefined;
+    if (header !== undefined && topicId !== undefined && this.#transactionalId !== null)
+      broker.kafkaTransactions.noteRefused(this.#transactionalId, {
+        ...header,
+        topicId,
+        partition: part.index,
+      });
     if (RETRIED.has(code) && header?.producerId !== -1) this.#call.hangUp();
   }
 
@@ -299,7 +318,7 @@ class Produce {
 export const PRODUCE = api({
   name: "Produce",
   key: 0,
-  versions: [0, 9],
+  versions: [0, 12],
   flexibleFrom: 9,
   request: REQUEST,
   reply: REPLY,

@@ -1,15 +1,19 @@
 // The frames of Kafka's protocol: finds a request's kind and version, decodes it, and encodes its reply.
 
+import { FEATURE } from "../model/features.ts";
 import { type Api, api, type ConnectionCall } from "./api.ts";
 import { APIS } from "./apis.ts";
 import { CODE } from "./codes.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "./session.ts";
 import { Dismissed } from "./stats.ts";
-import { int16, int32, listOf, since, string, struct } from "./wire/fields.ts";
+import { int16, int32, int64, listOf, since, string, struct, withTags } from "./wire/fields.ts";
 import type { WireReader } from "./wire/reader.ts";
 import { putInt32, type WireWriter } from "./wire/writer.ts";
 
 type AnyApi = Api<unknown, unknown, ConnectionCall>;
+
+/** Kafka's features, and the feature level of the log from which clients may use each. */
+const FEATURES = [{ name: "transaction.version", version: 2, level: FEATURE.loggedTransactions }];
 
 const offered = (): { key: number; from: number; to: number }[] =>
   ALL_APIS.map(({ key, versions: [from, to] }) => ({ key, from, to }));
@@ -21,12 +25,28 @@ const API_VERSIONS = api({
   flexibleFrom: 3,
   isOpen: true,
   request: struct({ software: since(3, string), softwareVersion: since(3, string) }),
-  reply: struct({
-    error: int16,
-    apis: listOf({ key: int16, from: int16, to: int16 }),
-    throttleMs: since(1, int32),
+  reply: withTags(
+    struct({
+      error: int16,
+      apis: listOf({ key: int16, from: int16, to: int16 }),
+      throttleMs: since(1, int32),
+    }),
+    {
+      supported: listOf({ name: string, from: int16, to: int16 }),
+      featuresEpoch: int64,
+      finalized: listOf({ name: string, to: int16, from: int16 }),
+    },
+  ),
+  handle: (_, { broker: { featureLevel } }) => ({
+    apis: offered(),
+    supported: FEATURES.map(({ name, version }) => ({ name, from: 1, to: version })),
+    featuresEpoch: featureLevel,
+    finalized: FEATURES.filter(({ level }) => level <= featureLevel).map(({ name, version }) => ({
+      name,
+      from: version,
+      to: version,
+    })),
   }),
-  handle: () => ({ apis: offered() }),
 });
 
 /** Every request that the listener takes. */

@@ -2,10 +2,10 @@
 
 import type { TransactionError, Transactor } from "../broker/mod.ts";
 import { fail, type Result } from "../lib/result.ts";
-import { api, type Call } from "./api.ts";
+import { api, type Call, type ConnectionCall } from "./api.ts";
 import { CODE } from "./codes.ts";
 import { changeEach, OUTCOMES } from "./groups/offsets.ts";
-import { callerOf, inTime } from "./groups/shared.ts";
+import { callerOf, codeOfGroup, inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
 import {
   bool,
@@ -28,20 +28,26 @@ const PLAIN_REPLY = struct({ throttleMs: int32, error: int16 });
 
 type Outcome<T> = Result<T, TransactionError>;
 
-const errorOf = (outcome: Outcome<unknown>): number =>
-  outcome.ok ? CODE.none : CODE[outcome.error];
+/** What a request names of its sender. */
+type Named = Pick<Transactor, "id" | "producerId" | "epoch">;
+
+/** Kafka's number for an outcome. See `codeOfGroup`. */
+export const errorOf = (outcome: Outcome<unknown>, knowsFenced = false): number =>
+  codeOfGroup(outcome.ok ? undefined : outcome.error, knowsFenced);
+
+/** The sender of a request, as the coordinator knows it. */
+export const senderOf = (
+  { grant, connectedMs }: Call,
+  { id, producerId, epoch }: Named,
+  isVersionTwo: boolean,
+): Transactor => ({ id, producerId, epoch, scope: grant.scopeName, connectedMs, isVersionTwo });
 
 /** Passes a request to the coordinator if its token may write, and waits within the deadline of writes. */
-function coordinated<T>(
-  call: Call,
-  { id, producerId, epoch }: Omit<Transactor, "scope">,
-  ask: (sender: Transactor) => Promise<Outcome<T>>,
-): Promise<Outcome<T>> {
+function coordinated<T>(call: Call, ask: () => Promise<Outcome<T>>): Promise<Outcome<T>> {
   if (!call.grant.allows("write"))
     return Promise.resolve(fail("transactionalIdAuthorizationFailed"));
-  const asked = ask({ id, producerId, epoch, scope: call.grant.scopeName });
   // Clients repeat a request after this error. After a timeout some give up, although a commit may still take effect.
-  return inTime(call, asked).then((outcome) =>
+  return inTime(call, ask()).then((outcome) =>
     !outcome.ok && outcome.error === "requestTimedOut" ? fail("coordinatorLoading") : outcome,
   );
 }
@@ -56,7 +62,7 @@ function freshProducerId(): number {
 export const INIT_PRODUCER_ID = api({
   name: "InitProducerId",
   key: 22,
-  versions: [0, 4],
+  versions: [0, 5],
   flexibleFrom: 2,
   request: struct({
     id: nullable(string),
@@ -75,15 +81,19 @@ export const INIT_PRODUCER_ID = api({
       return call.grant.allows("write")
         ? { producerId: freshProducerId(), epoch: 0 }
         : { error: CODE.clusterAuthorizationFailed };
-    const given = await coordinated(call, { id, producerId, epoch }, (sender) =>
+    const sender = senderOf(call, { id, producerId, epoch }, false);
+    const given = await coordinated(call, () =>
       call.broker.kafkaTransactions.init(sender, timeoutMs, freshProducerId()),
     );
-    return given.ok ? given.value : { error: errorOf(given) };
+    return given.ok ? given.value : { error: errorOf(given, call.version >= 4) };
   },
 });
 
-const open = (call: Call, request: Omit<Transactor, "scope">): Promise<number> =>
-  coordinated(call, request, (sender) => call.broker.kafkaTransactions.open(sender)).then(errorOf);
+async function open(call: Call, request: Named): Promise<number> {
+  const sender = senderOf(call, request, false);
+  const opened = await coordinated(call, () => call.broker.kafkaTransactions.open(sender));
+  return errorOf(opened, call.version >= 2);
+}
 
 /** Opens a transaction. The partitions are checked, but not kept: no markers have to be written to them. */
 export const ADD_PARTITIONS_TO_TXN = api({
@@ -116,7 +126,7 @@ export const ADD_PARTITIONS_TO_TXN = api({
 export const ADD_OFFSETS_TO_TXN = api({
   name: "AddOffsetsToTxn",
   key: 25,
-  versions: [0, 3],
+  versions: [0, 4],
   flexibleFrom: 3,
   request: struct({ ...SENDER, group: string }),
   reply: PLAIN_REPLY,
@@ -127,7 +137,7 @@ export const ADD_OFFSETS_TO_TXN = api({
 export const TXN_OFFSET_COMMIT = api({
   name: "TxnOffsetCommit",
   key: 28,
-  versions: [0, 3],
+  versions: [0, 5],
   flexibleFrom: 3,
   request: struct({
     id: string,
@@ -150,9 +160,9 @@ export const TXN_OFFSET_COMMIT = api({
   reply: struct({ throttleMs: int32, topics: OUTCOMES }),
   handle: (request, call) =>
     changeEach(call, request.topics, (parts) =>
-      coordinated(call, request, (sender) =>
-        call.broker.kafkaTransactions.stagePositions(
-          sender,
+      coordinated(call, () =>
+        call.broker.kafkaTransactions.addPositions(
+          senderOf(call, request, call.version >= 5),
           callerOf(request),
           parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES })),
         ),
@@ -164,19 +174,33 @@ export const TXN_OFFSET_COMMIT = api({
 export const END_TXN = api({
   name: "EndTxn",
   key: 26,
-  versions: [0, 3],
+  versions: [0, 5],
   flexibleFrom: 3,
   request: struct({ ...SENDER, isCommit: bool }),
-  reply: PLAIN_REPLY,
-  async handle(request, call) {
-    const ended = await coordinated(call, request, (sender) =>
-      call.broker.kafkaTransactions.end(sender, request.isCommit),
+  reply: struct({
+    throttleMs: int32,
+    error: int16,
+    producerId: since(5, withDefault(-1, int64)),
+    epoch: since(5, withDefault(-1, int16)),
+  }),
+  async handle(request, call: ConnectionCall) {
+    const sender = senderOf(call, request, call.version >= 5);
+    const ended = await coordinated(call, () =>
+      call.broker.kafkaTransactions.end(sender, request.isCommit, freshProducerId()),
     );
-    for (const { topicId, count, valueBytes } of ended.ok ? ended.value : []) {
+    if (!ended.ok && ended.error === "connectionTooOld") {
+      call.omitReply();
+      call.hangUp();
+    }
+    if (!ended.ok) return { error: errorOf(ended, call.version >= 2) };
+    const { producerId, epoch, stored } = ended.value;
+    for (const { topicId, count, valueBytes } of stored) {
       const traffic = call.serving.traffic.of(topicId);
       traffic.recordsIn += count;
       traffic.bytesIn += valueBytes;
     }
-    return { error: errorOf(ended) };
+    // A client that is told an epoch starts its sequence numbers again.
+    const isSame = producerId === request.producerId && epoch === request.epoch;
+    return isSame ? {} : { producerId, epoch };
   },
 });

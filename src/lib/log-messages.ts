@@ -106,6 +106,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   tail_cut_off: "Closed the live stream of a topic because its client stopped reading",
   tokens_renewed: "Loaded new access tokens",
   torn_tail_cut: "Removed an incomplete, unacknowledged write from the end of the log",
+  transaction_aborted:
+    "Aborted a Kafka transaction that its producer had not ended, and fenced the producer",
   unknown_frame: "Received a message of an unknown kind from another thread",
   waiting_for_peers: "Waiting for the other nodes to form a cluster",
   watch_cut_off: "Closed a watch of keys because its client stopped reading",

@@ -232,6 +232,16 @@ const groupMetrics = ({ node }: MetricsSources) => [
     "Open transactions of Kafka producers.",
     () => node().kafkaTransactions().open,
   ),
+  counter(
+    "ayder_kafka_transactional_id_evictions_total",
+    "Transactional ids that the leader forgot within seven days of their last use, because there were too many.",
+    () => node().kafkaTransactions().evictedIds,
+  ),
+  gauge(
+    "ayder_kafka_transaction_ranges",
+    "Ranges of offsets that belong to open and aborted transactions.",
+    () => node().kafkaTransactions().ranges,
+  ),
   counters("ayder_kafka_transactions_total", "Ended transactions of Kafka producers.", () =>
     Object.entries(node().kafkaTransactions().ended).map(([outcome, value]) => ({
       value,

@@ -32,6 +32,8 @@ export const FEATURE = {
   namespaceRemoval: 4,
   /** Feature: the list of a snapshot's files is sent in pieces (the control message `listPiece`). The levels of the two nodes decide. */
   listPieces: 4,
+  /** Feature: the records of Kafka's transactions get their offsets when they are produced (`transaction-commands.ts`). */
+  loggedTransactions: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -27,6 +27,12 @@ export const KEYED_TABLE = {
   transactionState: 9,
   /** What remains of the removed namespaces of keys (`removed-namespaces.ts`). */
   namespacesRemoved: 10,
+  /** A transaction of Kafka that is open or just committed (`transaction-commands.ts`, like the next two). */
+  transaction: 11,
+  /** Offsets that a transaction has written, under the first of them. */
+  transactionRange: 12,
+  /** The position of a group that a transaction will commit. */
+  positionPending: 13,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

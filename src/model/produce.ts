@@ -59,6 +59,9 @@ export interface EncodedBatch {
   epoch: number;
   /** The sequence number of the first record. */
   sequence: number;
+  /** The number of the batch's transaction, and whether its sequence number may lie ahead. `KafkaTransactions.admit` sets them. */
+  transaction: number;
+  mayLeaveGap: boolean;
   /** Set by the broker when it accepts the batch: the append time of the records; -1 if it stores nothing, as for a repeated batch. */
   appendMs: number;
 }
@@ -73,6 +76,8 @@ export const emptyEncodedBatch = (): EncodedBatch => ({
   producerId: -1,
   epoch: 0,
   sequence: 0,
+  transaction: 0,
+  mayLeaveGap: false,
   appendMs: -1,
 });
 

@@ -2,20 +2,28 @@
 //
 //   key:   the id as UTF-8
 //   value: time u64 | producer id u64 | replaced producer id + 1 u64 | timeout u32 | epoch u16 | replaced epoch u16 |
-//          phase u16 | scope as UTF-8
+//          phase u8 | flags u8 | more | scope as UTF-8
+//   more:  only with flag 1, from `FEATURE.loggedTransactions` on:
+//          transaction u64 | committed producer id + 1 u64 | committed epoch u16
 
-import { ByteWriter, decodeText, encodeText, getU64, putU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
 
 /** The positions in this list are part of the file format. `none`: the epoch has had no transaction. */
 const PHASES = ["none", "open", "committed", "aborted"] as const;
-const SCOPE_AT = 34;
+const MORE_AT = 34;
+const MORE_BYTES = 18;
+const HAS_MORE = 1;
+const IS_STRICT = 2;
 
 /** One run of a producer. */
 export interface ProducerEpoch {
   readonly producerId: number;
   readonly epoch: number;
 }
+
+/** Stands for no run. */
+export const NOBODY: ProducerEpoch = { producerId: -1, epoch: 0 };
 
 /** What the log knows of a transactional id. */
 export interface IdState extends ProducerEpoch {
@@ -27,6 +35,12 @@ export interface IdState extends ProducerEpoch {
   readonly replaced: ProducerEpoch;
   /** The topics of the token that took the id; empty for all topics. */
   readonly scope: string;
+  /** The number of the open transaction; 0 if there is none, or if it waits in the leader's memory. */
+  readonly transaction: number;
+  /** The run that ended the id's last transaction, if that was a commit. It may repeat the request, even when it is fenced. */
+  readonly committed: ProducerEpoch;
+  /** Whether the epoch's batches have no gaps. A transaction that was lost with a leader's memory leaves one. */
+  readonly isStrict: boolean;
 }
 
 /** Where the state of an id is stored. */
@@ -37,21 +51,23 @@ export const placeOfId = (id: string): KeyedPlace => ({
   key: encodeText(id),
 });
 
-/** Encodes the value of an id. */
-export function encodeIdState(state: IdState): Uint8Array {
-  const value = new ByteWriter(SCOPE_AT)
-    .raw(new Uint8Array(24))
+/** Encodes the value of an id. @param hasMore Whether the feature level allows the last three fields of the state. */
+export function encodeIdState(state: IdState, hasMore: boolean): Uint8Array {
+  const flags = hasMore ? HAS_MORE | (state.isStrict ? IS_STRICT : 0) : 0;
+  const writer = new ByteWriter(MORE_AT + MORE_BYTES)
+    .u64(state.timeMs)
+    .u64(state.producerId)
+    .u64(state.replaced.producerId + 1)
     .u32(state.timeoutMs)
     .u16(state.epoch)
     .u16(state.replaced.epoch)
-    .u16(PHASES.indexOf(state.phase))
-    .raw(encodeText(state.scope))
-    .written();
-  const view = viewOf(value);
-  putU64(view, 0, state.timeMs);
-  putU64(view, 8, state.producerId);
-  putU64(view, 16, state.replaced.producerId + 1);
-  return value;
+    .u16(PHASES.indexOf(state.phase) | (flags << 8));
+  if (hasMore)
+    writer
+      .u64(state.transaction)
+      .u64(state.committed.producerId + 1)
+      .u16(state.committed.epoch);
+  return writer.raw(encodeText(state.scope)).written();
 }
 
 /** The time in the value of an id. */
@@ -60,13 +76,22 @@ export const idTimeOf = (value: Uint8Array): number => getU64(viewOf(value), 0);
 /** Decodes the value of an id. */
 export function decodeIdState(value: Uint8Array): IdState {
   const view = viewOf(value);
+  const flags = view.getUint8(33);
+  const hasMore = (flags & HAS_MORE) !== 0;
+  const run = { producerId: getU64(view, 8), epoch: view.getUint16(28, true) };
+  const phase = PHASES[view.getUint8(32)] ?? "none";
+  const lastCommit = phase === "committed" ? run : NOBODY;
   return {
+    ...run,
     timeMs: idTimeOf(value),
-    producerId: getU64(view, 8),
     timeoutMs: view.getUint32(24, true),
-    epoch: view.getUint16(28, true),
     replaced: { producerId: getU64(view, 16) - 1, epoch: view.getUint16(30, true) },
-    phase: PHASES[view.getUint16(32, true)] ?? "none",
-    scope: decodeText(value.subarray(SCOPE_AT)),
+    phase,
+    scope: decodeText(value.subarray(hasMore ? MORE_AT + MORE_BYTES : MORE_AT)),
+    transaction: hasMore ? getU64(view, MORE_AT) : 0,
+    committed: hasMore
+      ? { producerId: getU64(view, MORE_AT + 8) - 1, epoch: view.getUint16(MORE_AT + 16, true) }
+      : lastCommit,
+    isStrict: (flags & IS_STRICT) !== 0,
   };
 }

@@ -61,7 +61,7 @@ export function createNode(
   events: Pick<NodeOptions, "sink" | "bucket" | "onReplaced" | "onLive">,
   nodeId = config.cluster?.nodeId ?? NODE_ID,
 ): Node {
-  const { cluster } = config;
+  const { cluster, kafka } = config;
   const tickMs = tickMsOf(config);
   return new Node({
     ...parts,
@@ -77,7 +77,10 @@ export function createNode(
       segmentsKept: config.segmentsKept,
       holdBytesMax: config.holdBytesMax,
     },
-    ...(cluster && { tuning: { replica: { absenceMsMax: cluster.absenceMs } } }),
+    tuning: {
+      ...(cluster && { replica: { absenceMsMax: cluster.absenceMs } }),
+      ...(kafka && { broker: { transactionMsMax: kafka.transactionMsMax } }),
+    },
     cluster: cluster && {
       founders: cluster.nodes,
       isBootstrap: cluster.isBootstrap,

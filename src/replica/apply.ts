@@ -16,7 +16,7 @@ import {
 } from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
 import { COMMAND, CommandCursor } from "../model/command-codec.ts";
-import type { TopicsState } from "../topics/mod.ts";
+import type { Topic, TopicsState } from "../topics/mod.ts";
 import type { WaitingReaders } from "./waiters.ts";
 
 /** Applies committed log entries to the node's state one by one, in log order. */
@@ -34,6 +34,8 @@ export class Applier {
   readonly #state: TopicsState;
   readonly #kv: KvState;
   readonly #commands = new CommandCursor();
+  /** The topics that the entry has changed so far. */
+  readonly #changed: number[] = [];
   appliedIndex: number;
 
   /** @param appliedIndex Index of the last log entry that the given state includes. */
@@ -41,6 +43,7 @@ export class Applier {
     this.#state = state;
     this.#kv = kv;
     this.appliedIndex = appliedIndex;
+    state.transactions.onEnded = (topic, partition) => this.#grant(topic, partition);
   }
 
   /**
@@ -73,6 +76,9 @@ export class Applier {
         `Entry ${header.index} must be of a known kind, not ${header.kind}`,
       );
     }
+    // The records of a transaction come before the command that hides them, so nobody may look in the middle of an entry.
+    if (this.#changed.length > 0)
+      for (const topicId of this.#changed.splice(0)) this.onTopicChange(topicId);
     this.appliedIndex = header.index;
   }
 
@@ -86,7 +92,7 @@ export class Applier {
       this.onConfigured(command.membership, index);
     } else {
       const topic = this.#state.apply(commands);
-      if (topic !== undefined) this.onTopicChange(topic.id);
+      if (topic !== undefined) this.#changed.push(topic.id);
     }
   }
 
@@ -99,6 +105,11 @@ export class Applier {
       commands.chunkCount,
       commands.chunkDataBytes,
     );
+    if (topic.nextOffset[partition] === topic.writtenOffset[partition])
+      this.#grant(topic, partition);
+  }
+
+  #grant(topic: Topic, partition: number): void {
     this.readers?.grantRecords(topic.id, partition, topic.nextOffset[partition] ?? 0);
   }
 }

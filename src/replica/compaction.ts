@@ -178,7 +178,7 @@ export class Compaction {
     const { removed } = this.#sizes;
     const written = (topic.bytesTotal[partition] ?? 0) - (topic.bytesBelow[partition] ?? 0);
     const from = topic.startOffset[partition] ?? 0;
-    const to = topic.nextOffset[partition] ?? 0;
+    const to = topic.writtenOffset[partition] ?? 0;
     const end = (stored: number | undefined): void => {
       this.#measuring -= 1;
       if (stored !== undefined) removed.set(key, Math.max(0, written - stored));

@@ -29,7 +29,8 @@ export class PartitionOffsets {
   };
 
   /** The offset after a partition's last record; -1 when the partition does not exist. */
-  readonly endOf = (key: number): number => this.#topicOf(key)?.nextOffset[key % PARTITIONS] ?? -1;
+  readonly endOf = (key: number): number =>
+    this.#topicOf(key)?.writtenOffset[key % PARTITIONS] ?? -1;
 
   /** A partition's marks of compaction by key. */
   readonly marksOf = (key: number): CompactionMarks =>

@@ -20,6 +20,7 @@ export type { Looks } from "./offset-buckets.ts";
 export { ProducerTable } from "./producers.ts";
 export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
+export type { Ranges } from "./ranges.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
 export {
   changeSettings,
@@ -31,8 +32,9 @@ export {
   settingsTextOf,
   TOPIC_SETTINGS,
 } from "./settings.ts";
-export { modeNumber, storedBytesOf, type Topic, TopicsState } from "./state.ts";
+export { TopicsState } from "./state.ts";
 export { TopicsHash } from "./state-hash.ts";
+export { modeNumber, storedBytesOf, type Topic } from "./topic.ts";
 export { NO_ROCKET_KEY, noSuchPartition, noSuchTopic, wrongMode } from "./topic-refusals.ts";
 export {
   type CreatedTopic,
@@ -41,4 +43,5 @@ export {
   type TopicRequest,
   topicExists,
 } from "./topic-request.ts";
+export { abortedCountOf, type LoggedTransaction, nameOfPlace } from "./transactions.ts";
 export type { TopicsTuning } from "./tuning.ts";

@@ -115,6 +115,17 @@ export class ProducerTable {
         this.#remove(row);
   }
 
+  /** The states of a topic's producers. One object is reused for all. */
+  *of(topicId: number): Generator<ProducerState> {
+    const state = newProducerState();
+    for (let row = ROW_FIXED_BYTES; row < this.#usedBytes; row += ROW_FIXED_BYTES) {
+      if (this.#view.getUint32(row + BODY, true) !== topicId || this.#link(row, OLDER) === FREE)
+        continue;
+      readProducer(this.#view, row + BODY, state);
+      yield state;
+    }
+  }
+
   /** The bytes of all states that commands have stored, in no particular order. Later changes of the table do not affect them. */
   snapshot(): Iterator<Uint8Array> {
     return bodiesOf(this.#bytes.slice(0, this.#usedBytes));

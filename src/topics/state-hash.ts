@@ -4,7 +4,8 @@
 import { encodeText, putU64, viewOf } from "../lib/bytes.ts";
 import type { PrintSum } from "../lib/checksum.ts";
 import type { GroupWalk } from "./groups.ts";
-import type { Topic, TopicsState } from "./state.ts";
+import type { TopicsState } from "./state.ts";
+import type { Topic } from "./topic.ts";
 
 /**
  * Adds up the hashes of topics, groups and idempotency keys as they were at one moment, in steps, while the state goes on
@@ -44,13 +45,15 @@ export class TopicsHash {
     this.#topics = Array.from(state.topics(), (topic) => ({
       ...topic,
       startOffset: topic.startOffset.slice(),
-      nextOffset: topic.nextOffset.slice(),
+      writtenOffset: topic.writtenOffset.slice(),
       bytesTotal: topic.bytesTotal.slice(),
       bytesBelow: topic.bytesBelow.slice(),
       partitionRules: new Map(topic.partitionRules),
     }));
     state.queues.addTo(sum);
     state.keyed.addTo(sum);
+    state.ids.addTo(sum);
+    state.transactions.addTo(sum);
     this.#producers = state.producers.snapshot();
     this.#groups = state.groups.walk(sum);
     this.#keys = state.keys.slots()[Symbol.iterator]();
@@ -97,7 +100,7 @@ export class TopicsHash {
         id,
         partition,
         topic.startOffset[partition] ?? 0,
-        topic.nextOffset[partition] ?? 0,
+        topic.writtenOffset[partition] ?? 0,
         topic.bytesTotal[partition] ?? 0,
         topic.bytesBelow[partition] ?? 0,
       );

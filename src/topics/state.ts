@@ -15,121 +15,30 @@ import {
   RETENTION_ALL_PARTITIONS,
   RETENTION_ALL_TOPICS,
 } from "../model/command-codec.ts";
-import { type CompactionMarks, decodeMarks } from "../model/compaction-marks.ts";
+import { decodeMarks } from "../model/compaction-marks.ts";
 import { FEATURE_LEVEL } from "../model/features.ts";
 import { isOfGroup, noteOf } from "../model/group-commands.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
   type KeyedCommand,
+  keyedPlaceOf,
   keyedTableOf,
   keyedValueOf,
 } from "../model/keyed-commands.ts";
 import { decodePackedEnd, markOf } from "../model/pack-commands.ts";
 import { GroupTable } from "./groups.ts";
+import { IdTable } from "./id-table.ts";
 import { KeyWindow } from "./key-window.ts";
 import { KeyedValues } from "./keyed-values.ts";
 import { PackTable } from "./packs.ts";
 import { ProducerTable } from "./producers.ts";
 import { QueueTable } from "./queues.ts";
 import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
-import { NO_SETTINGS, parseSettings, type TopicSettings } from "./settings.ts";
+import { parseSettings } from "./settings.ts";
+import { addPartitions, newTopic, type Topic } from "./topic.ts";
+import { renewStableEnd, TransactionTable } from "./transactions.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
-
-/** The write modes, which define how a topic's records are stored. A mode's position in this list is its number in the log. */
-const WRITE_MODES = ["sealed", "rocket"] as const;
-
-/** A topic's write mode. `sealed`: records are written to the log. `rocket`: the leader keeps them in memory only. */
-export type WriteMode = (typeof WRITE_MODES)[number];
-
-/** The stored size of a partition's live records. With compaction by key, that is their size on the leader. */
-export const storedBytesOf = (topic: Topic, partition: number): number =>
-  Math.max(
-    0,
-    (topic.bytesTotal[partition] ?? 0) -
-      (topic.bytesBelow[partition] ?? 0) -
-      (topic.marks.get(partition)?.removedBytes ?? 0),
-  );
-
-/** The number that encodes a topic's write mode in the log. */
-export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode);
-
-/**
- * A topic and its partitions; the arrays have one element per partition. In an in-memory ("rocket") topic both `startOffset` and
- * `nextOffset` are the end of the reserved offsets, because its records are only in the leader's memory and not in the log.
- */
-export interface Topic {
-  readonly id: number;
-  readonly name: string;
-  readonly mode: WriteMode;
-  readonly createdMs: number;
-  /** The topic's number of partitions, which never decreases. When it grows, the per-partition arrays are replaced by longer ones. */
-  partitions: number;
-  startOffset: Float64Array;
-  nextOffset: Float64Array;
-  /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
-  bytesTotal: Float64Array;
-  bytesBelow: Float64Array;
-  /** Per partition: the records below this offset are in packs or deleted, and no disk keeps them. 0 without packs. */
-  packedEnd: Float64Array;
-  /** Per partition: stored bytes of all records ever written below `packedEnd`, and the append time of the last of them. */
-  packedBytes: Float64Array;
-  packedMs: Float64Array;
-  /** Per partition, on the leader: the next offset after all records in its log, committed or not. On other nodes equal to `nextOffset`. */
-  reservedOffset: Float64Array;
-  /** The marks of the partitions that are compacted by key, or once were. */
-  readonly marks: Map<number, CompactionMarks>;
-  rule: RetentionRule;
-  readonly partitionRules: Map<number, RetentionRule>;
-  /** The JSON text of the topic's last `topicConfigured` command; empty if there was none. */
-  settingsText: string;
-  settings: TopicSettings;
-  /** The leader's position in its round-robin assignment of records to the topic's partitions. */
-  rotation: number;
-  /** Whether the leader has written a deletion of this topic to its log, and has not applied it yet. */
-  isBeingDeleted: boolean;
-}
-
-const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic => ({
-  id: command.topicId,
-  name: command.name,
-  partitions: command.partitions,
-  mode: WRITE_MODES[command.mode] ?? "sealed",
-  createdMs: command.createdMs,
-  startOffset: new Float64Array(command.partitions),
-  nextOffset: new Float64Array(command.partitions),
-  marks: new Map(),
-  bytesTotal: new Float64Array(command.partitions),
-  bytesBelow: new Float64Array(command.partitions),
-  packedEnd: new Float64Array(command.partitions),
-  packedBytes: new Float64Array(command.partitions),
-  packedMs: new Float64Array(command.partitions),
-  reservedOffset: new Float64Array(command.partitions),
-  rule: NO_RULE,
-  partitionRules: new Map(),
-  settingsText: "",
-  settings: NO_SETTINGS,
-  rotation: 0,
-  isBeingDeleted: false,
-});
-
-/** Gives a topic more partitions, all of them empty. */
-function addPartitions(topic: Topic, partitions: number): void {
-  const longer = (numbers: Float64Array): Float64Array => {
-    const copy = new Float64Array(partitions);
-    copy.set(numbers);
-    return copy;
-  };
-  topic.partitions = partitions;
-  topic.startOffset = longer(topic.startOffset);
-  topic.nextOffset = longer(topic.nextOffset);
-  topic.bytesTotal = longer(topic.bytesTotal);
-  topic.bytesBelow = longer(topic.bytesBelow);
-  topic.packedEnd = longer(topic.packedEnd);
-  topic.packedBytes = longer(topic.packedBytes);
-  topic.packedMs = longer(topic.packedMs);
-  topic.reservedOffset = longer(topic.reservedOffset);
-}
 
 /** The state of all topics, groups and idempotency keys, as the log defines it. */
 export class TopicsState {
@@ -139,6 +48,8 @@ export class TopicsState {
   readonly keyed = new KeyedValues();
   readonly packs = new PackTable(this.keyed);
   readonly producers = new ProducerTable();
+  readonly transactions = new TransactionTable();
+  readonly ids: IdTable;
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
   topicIdMax = 0;
@@ -163,6 +74,7 @@ export class TopicsState {
     this.groups = new GroupTable(whole);
     this.queues = new QueueTable(whole);
     this.keys = new KeyWindow(whole);
+    this.ids = new IdTable(whole);
   }
 
   /** Whether the log contains the cluster-wide settings. The first leader writes them into a new log. */
@@ -193,7 +105,7 @@ export class TopicsState {
 
   /** A group's committed offset for HTTP readers: at most that of the last record, which a Kafka client may exceed. -1: none. */
   committedIn(topicId: number, partition: number, group: Uint8Array): number {
-    const nextOffset = this.#byId.get(topicId)?.nextOffset[partition] ?? 0;
+    const nextOffset = this.#byId.get(topicId)?.writtenOffset[partition] ?? 0;
     return Math.min(this.groups.get(topicId, partition, group), nextOffset - 1);
   }
 
@@ -219,12 +131,15 @@ export class TopicsState {
   ): Topic {
     const topic = this.#byId.get(topicId);
     assert(topic !== undefined, `Topic ${topicId} of the records must exist`);
-    const nextOffset = topic.nextOffset[partition];
+    const nextOffset = topic.writtenOffset[partition];
     assert(
       nextOffset === baseOffset,
       `Partition ${partition} of ${topic.name} continues at ${nextOffset}, not at ${baseOffset}`,
     );
-    topic.nextOffset[partition] = baseOffset + count;
+    topic.writtenOffset[partition] = baseOffset + count;
+    // An open transaction keeps the stable end below the records.
+    if (topic.nextOffset[partition] === baseOffset)
+      topic.nextOffset[partition] = baseOffset + count;
     topic.bytesTotal[partition] = (topic.bytesTotal[partition] ?? 0) + bytes;
     if ((topic.reservedOffset[partition] ?? 0) < baseOffset + count)
       topic.reservedOffset[partition] = baseOffset + count;
@@ -234,6 +149,8 @@ export class TopicsState {
   /** Applies any log command except a record batch. Returns the topic whose waiting readers must be woken. */
   apply(command: CommandCursor): Topic | undefined {
     if (command.kind === COMMAND.keyedSet) this.#verifyPacks(command);
+    if (command.kind === COMMAND.keyedRemoved)
+      this.transactions.verify({ kind: "keyedRemoved", ...keyedPlaceOf(command) });
     return this.#apply(command);
   }
 
@@ -295,7 +212,7 @@ export class TopicsState {
   #verifyReset({ kind, topicId, partition, committedOffset }: CommandCursor): void {
     const topic = this.#byId.get(topicId);
     if (kind !== COMMAND.groupReset || topic === undefined) return;
-    const nextOffset = topic.nextOffset[partition];
+    const nextOffset = topic.writtenOffset[partition];
     assert(
       nextOffset !== undefined && committedOffset < nextOffset,
       `A group of ${topic.name} is reset to ${committedOffset}, within partition ${partition} that ends at ${nextOffset}`,
@@ -379,7 +296,8 @@ export class TopicsState {
       case "progressed": {
         const topic = this.#byId.get(command.topicId);
         assert(topic !== undefined, `Topic ${command.topicId} of a progress item must exist`);
-        topic.nextOffset[command.partition] = command.nextOffset;
+        topic.writtenOffset[command.partition] = command.nextOffset;
+        renewStableEnd(topic, command.partition);
         topic.reservedOffset[command.partition] = command.nextOffset;
         topic.bytesTotal[command.partition] =
           (topic.bytesTotal[command.partition] ?? 0) + command.bytesAdded;
@@ -420,6 +338,7 @@ export class TopicsState {
     );
     topic.startOffset[partition] = reservedEnd;
     topic.nextOffset[partition] = reservedEnd;
+    topic.writtenOffset[partition] = reservedEnd;
     topic.reservedOffset[partition] = reservedEnd;
   }
 
@@ -427,7 +346,13 @@ export class TopicsState {
   #setKeyed(command: KeyedCommand): Topic | undefined {
     const topic = this.#byId.get(command.topicId);
     if (topic === undefined && command.topicId !== KEYED_NO_TOPIC) return undefined;
+    const { table } = command;
+    if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
+    if (table === KEYED_TABLE.transactionRange)
+      return void (topic && this.transactions.applyRange(command, topic));
     this.keyed.apply(command);
+    if (table === KEYED_TABLE.transaction) this.transactions.applyHead(command);
+    if (table === KEYED_TABLE.positionPending) return void this.transactions.applyPosition(command);
     if (topic === undefined) return undefined;
     this.packs.changed(topic.id);
     if (command.table === KEYED_TABLE.packedUpTo && command.kind === "keyedSet") {
@@ -486,6 +411,7 @@ export class TopicsState {
     this.keyed.forgetTopic(topicId);
     this.packs.changed(topicId);
     this.producers.forgetTopic(topicId);
+    this.transactions.forgetTopic(topic);
     return topic;
   }
 
@@ -504,7 +430,7 @@ export class TopicsState {
   /** Drops the leader's uncommitted topic state: each partition's next offset to assign goes back to its applied end offset. */
   dropPending(): void {
     for (const topic of this.#byId.values()) {
-      topic.reservedOffset.set(topic.nextOffset);
+      topic.reservedOffset.set(topic.writtenOffset);
       topic.isBeingDeleted = false;
     }
   }

@@ -1,7 +1,7 @@
 // The errors for requests that name a topic or partition that does not exist, or use a rocket (in-memory) topic for what it does not support.
 
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Topic } from "./state.ts";
+import type { Topic } from "./topic.ts";
 
 /** The error for a request that names a topic which does not exist. */
 export const noSuchTopic = (name: string): Refusal =>

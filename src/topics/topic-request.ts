@@ -3,7 +3,7 @@
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Partitioner } from "./names.ts";
 import { namedRule, type SettingChanges, TOPIC_SETTINGS } from "./settings.ts";
-import type { Topic, WriteMode } from "./state.ts";
+import type { Topic, WriteMode } from "./topic.ts";
 
 /** Defaults for the settings that a request to create a topic leaves out. */
 export interface TopicDefaults {

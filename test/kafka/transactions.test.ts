@@ -1,39 +1,45 @@
-// Kafka's transactions on the binary, request by request: what readers see, fencing, repetitions, timeouts, limits and tokens.
+// Kafka's transactions in the log, on the binary and request by request: what readers see, fencing, late copies, timeouts,
+// changes of leader, and the requests of tools.
 
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FIND_COORDINATOR, JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
-import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
+import { readFileSync } from "node:fs";
 import {
-  ADD_OFFSETS_TO_TXN,
-  ADD_PARTITIONS_TO_TXN,
-  END_TXN,
-  INIT_PRODUCER_ID,
-  TXN_OFFSET_COMMIT,
-} from "../../src/kafka/transactions.ts";
+  DESCRIBE_PRODUCERS,
+  DESCRIBE_TRANSACTIONS,
+  LIST_TRANSACTIONS,
+  WRITE_TXN_MARKERS,
+} from "../../src/kafka/admin/transactions.ts";
+import { CODE } from "../../src/kafka/codes.ts";
+import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
+import { ADD_OFFSETS_TO_TXN, END_TXN, INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
-import { encodeBatch, type KafkaRecord } from "../support/kafka-batch.ts";
-import { subscriptionOf } from "../support/kafka-consumer-bytes.ts";
+import { transactor } from "../support/kafka-transactor.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
-import { call, createTopic, metrics, readAll } from "../support/process/node-client.ts";
+import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
 setDefaultTimeout(120_000);
 
-const TRANSACTIONAL = 16;
-const TOKENS = "dev,shop@write=shop.*,bank@write=bank.*,reader@read";
 const directory = temporaryDirectory();
 let node: RunningNode;
 let port = 0;
 let client: KafkaClient;
 
 async function start(): Promise<void> {
-  const env = { ...KAFKA_ENV, RF_BEARER_TOKENS: TOKENS, RF_HTTP_THREADS: "2" };
+  const env = {
+    ...KAFKA_ENV,
+    RF_BEARER_TOKENS: "dev,shop@write=shop.*",
+    RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS: "3600000",
+  };
   node = await startNode({ dataDir: directory.path, env });
   port = await kafkaPort(node);
+  client = await KafkaClient.connect(port);
+}
+
+async function reconnect(): Promise<void> {
+  client[Symbol.dispose]();
   client = await KafkaClient.connect(port);
 }
 
@@ -44,46 +50,13 @@ afterAll(async () => {
   directory.clean();
 });
 
-/** A producer whose id, topic and group have one name. Its methods return Kafka's error. */
-async function producer(id: string, timeoutMs = 600_000, own?: KafkaClient) {
+async function producer(id: string, options: Parameters<typeof transactor>[2] = {}) {
   await createTopic(node.url, id, 2);
-  const by = (): KafkaClient => own ?? client;
-  const init = { id, timeoutMs, producerId: -1, epoch: -1 };
-  const { error, producerId, epoch } = await by().ask(INIT_PRODUCER_ID, init);
-  expect(error).toBe(CODE.none);
-  const sender = { id, producerId, epoch };
-  const errorIn = ({
-    topics,
-  }: {
-    topics: readonly { partitions: readonly { error: number }[] }[];
-  }) => only(only(topics).partitions).error;
-  return {
-    sender,
-    open: async (name = id) =>
-      errorIn(
-        await by().ask(ADD_PARTITIONS_TO_TXN, { ...sender, topics: [{ name, partitions: [0] }] }),
-      ),
-    async send(sequence: number, given: string | KafkaRecord[], index = 0, name = id) {
-      const all = typeof given === "string" ? [{ value: given }] : given;
-      const records = encodeBatch(all, { producerId, epoch, sequence, attributes: TRANSACTIONAL });
-      const topics = [{ name, partitions: [{ index, records }] }];
-      return errorIn(
-        await by().ask(PRODUCE, { transactionalId: id, acks: -1, timeoutMs: 60_000, topics }),
-      );
-    },
-    async move(nextOffset: number, member = { generation: -1, memberId: "" }, name = id) {
-      await by().ask(ADD_OFFSETS_TO_TXN, { ...sender, group: id });
-      const topics = [{ name, partitions: [{ partition: 0, nextOffset }] }];
-      return errorIn(
-        await by().ask(TXN_OFFSET_COMMIT, { ...sender, ...member, group: id, topics }),
-      );
-    },
-    end: async (isCommit: boolean) => (await by().ask(END_TXN, { ...sender, isCommit })).error,
-  };
+  return transactor(() => client, id, options);
 }
 
-const values = async (topic: string, partition = 0): Promise<string[]> =>
-  (await readAll(node.url, topic, partition)).map(({ value }) => value);
+const values = async (topic: string, partition = 0, { url } = node): Promise<string[]> =>
+  (await readAll(url, topic, partition)).map(({ offset, value }) => `${offset} ${value}`);
 
 async function position(name: string, isStable = false) {
   const request = { group: name, topics: [{ name, partitions: [0] }], isStable };
@@ -92,193 +65,200 @@ async function position(name: string, isStable = false) {
 
 const metric = async (series: string): Promise<number> => only(await metrics(node.url, [series]));
 
-test("records and positions appear together at the commit, and never after an abort", async () => {
-  const p = await producer("both");
-  expect(await p.send(0, "early")).toBe(CODE.invalidTransactionState);
-  expect([await p.open(), await p.send(0, "no"), await p.move(9), await p.end(false)]).toEqual([
-    0, 0, 0, 0,
-  ]);
-  expect([await p.open(), await p.send(1, "a"), await p.send(0, "b", 1), await p.move(5)]).toEqual([
-    0, 0, 0, 0,
-  ]);
-  expect(await values("both")).toEqual([]);
-  expect(await position("both")).toMatchObject({ error: 0, nextOffset: -1 });
-  expect((await position("both", true)).error).toBe(CODE.unstableOffsetCommit);
-  expect(await metric("ayder_kafka_open_transactions")).toBe(1);
-  expect(await p.end(true)).toBe(0);
-  expect([await values("both"), await values("both", 1)]).toEqual([["a"], ["b"]]);
-  expect(await position("both", true)).toMatchObject({ error: 0, nextOffset: 5 });
-  expect(await client.fetch("both", 0, 0)).toMatchObject({ endOffset: 1, stableOffset: 1 });
-  expect(await metric("ayder_kafka_open_transactions")).toBe(0);
-});
-
-test("a late copy of a commit changes nothing, unless the next transaction is open: it then commits that one", async () => {
-  const p = await producer("twice");
-  expect([await p.open(), await p.send(0, "a"), await p.end(true)]).toEqual([0, 0, 0]);
-  expect([await p.end(true), await p.end(false)]).toEqual([0, 48]);
-  expect([await p.open(), await p.send(1, "b"), await p.end(true)]).toEqual([0, 0, 0]);
-  expect(await p.send(2, "c")).toBe(48);
-  await producer("twice");
-  expect(await p.end(true)).toBe(47);
-  expect(await values("twice")).toEqual(["a", "b"]);
-});
-
-test("a repeated batch is staged once, and a late one joins no later transaction", async () => {
-  const p = await producer("again");
-  await p.open();
-  expect([await p.send(0, "a"), await p.send(1, "b"), await p.send(0, "a")]).toEqual([0, 0, 0]);
-  expect(await p.send(3, "gap")).toBe(CODE.outOfOrderSequence);
-  expect([await p.end(true), await p.end(true)]).toEqual([0, 0]);
-  expect(await p.end(false)).toBe(CODE.invalidTransactionState);
-  await p.open();
-  expect([await p.send(1, "b"), await p.send(2, "aborted")]).toEqual([CODE.outOfOrderSequence, 0]);
-  expect([await p.end(false), await p.end(false)]).toEqual([0, 0]);
-  expect(await p.end(true)).toBe(CODE.invalidTransactionState);
-  await p.open();
-  expect([await p.send(2, "aborted"), await p.send(3, "c")]).toEqual([CODE.outOfOrderSequence, 0]);
-  await p.end(true);
-  expect(await values("again")).toEqual(["a", "b", "c"]);
-});
-
-test("a new producer fences the old one and aborts its transaction", async () => {
-  const old = await producer("fence");
-  await old.open();
-  await old.send(0, "zombie");
-  const fresh = await producer("fence");
-  const renew = (sender: typeof old.sender) =>
-    client.ask(INIT_PRODUCER_ID, { ...sender, timeoutMs: 1000 });
-  const errors = [await old.send(1, "x"), await old.open(), await old.move(1), await old.end(true)];
-  expect([...errors, (await renew(old.sender)).error]).toEqual(
-    Array(5).fill(CODE.invalidProducerEpoch),
-  );
-  expect([await fresh.open(), await fresh.send(0, "a"), await fresh.end(true)]).toEqual([0, 0, 0]);
-  expect(await values("fence")).toEqual(["a"]);
-  for (const _ of ["first", "repeated"])
-    expect(await renew(fresh.sender)).toMatchObject({ error: 0, epoch: fresh.sender.epoch + 1 });
-});
-
-test("a member of an earlier generation cannot add positions", async () => {
-  const p = await producer("member");
-  const protocols = [{ name: "range", metadata: subscriptionOf(["member"]) }];
-  const joining = {
-    group: "member",
-    sessionMs: 120_000,
-    rebalanceMs: 1,
-    protocolType: "consumer",
-    protocols,
+describe.each([false, true])("with transaction.version 2: %p", (isVersionTwo) => {
+  const begin = async (name: string, timeoutMs = 600_000) => {
+    const p = await producer(`${name}-${isVersionTwo}`, { isVersionTwo, timeoutMs });
+    const open = async () => expect(isVersionTwo ? 0 : await p.open()).toBe(0);
+    await open();
+    return { p, open, name: p.sender.id };
   };
-  const { generation, memberId } = await client.ask(JOIN_GROUP, joining, 3);
-  await client.ask(SYNC_GROUP, { group: "member", generation, memberId });
-  expect(await p.move(1, { generation, memberId })).toBe(0);
-  expect(await p.move(2, { generation: generation - 1, memberId })).toBe(CODE.illegalGeneration);
-  expect(await p.move(3, { generation, memberId: "other" })).toBe(CODE.unknownMemberId);
-  await p.end(true);
-  expect((await position("member")).nextOffset).toBe(1);
+
+  test("records get their offsets at once, and appear with the positions at the commit", async () => {
+    const { p, open, name } = await begin("both");
+    expect([await p.send(0, "no"), await p.move(9), await p.end(false)]).toEqual([0, 0, 0]);
+    await open();
+    expect(await p.write(isVersionTwo ? 0 : 1, "a")).toMatchObject({ error: 0, offset: 1 });
+    expect([await p.send(0, "b", 1), await p.move(5)]).toEqual([0, 0]);
+    expect((await produce(node.url, { topic: name, partition: 0 }, "plain")).status).toBe(200);
+    expect(await values(name)).toEqual([]);
+    expect(await position(name)).toMatchObject({ error: 0, nextOffset: -1 });
+    expect((await position(name, true)).error).toBe(CODE.unstableOffsetCommit);
+
+    expect(await p.end(true)).toBe(0);
+    expect([await values(name), await values(name, 1)]).toEqual([["1 a", "2 plain"], ["0 b"]]);
+    expect(await position(name, true)).toMatchObject({ error: 0, nextOffset: 5 });
+  });
+
+  test("a late copy of an end does not end the next transaction", async () => {
+    const { p, open, name } = await begin("late");
+    using stale = client;
+    await p.send(0, "no");
+    const copy = { ...p.sender, isCommit: false };
+    client = await KafkaClient.connect(port);
+    expect(await p.end(false)).toBe(0);
+    await open();
+    const first = isVersionTwo ? 0 : 1;
+    expect(await p.send(first, "debit")).toBe(0);
+
+    const late = await stale.ask(END_TXN, copy, isVersionTwo ? 5 : 4).catch(() => "closed");
+
+    expect(late).toEqual(isVersionTwo ? expect.objectContaining({ error: 90 }) : "closed");
+    expect([await p.send(first + 1, "credit"), await p.end(true)]).toEqual([0, 0]);
+    expect(await values(name)).toEqual(["1 debit", "2 credit"]);
+  });
+
+  test("a repeated batch is stored once, and none takes the place of a refused one", async () => {
+    const { p, name } = await begin("order");
+    expect(await p.send(0, [{ value: randomBytes(2 << 20) }])).toBe(CODE.messageTooLarge);
+    expect(await p.send(1, "b")).toBe(CODE.outOfOrderSequence);
+    expect([await p.send(0, "a"), await p.send(1, "b")]).toEqual([0, 0]);
+    expect(await p.write(0, "a")).toMatchObject({ error: 0, offset: 0 });
+    expect([await p.send(3, "gap"), await p.end(true)]).toEqual([CODE.outOfOrderSequence, 0]);
+    expect(await values(name)).toEqual(["0 a", "1 b"]);
+  });
+
+  test("a commit can be repeated, also by a fenced producer, which gets no epoch by that", async () => {
+    const { p, name } = await begin("again");
+    await p.send(0, "a");
+    const repeat = (isCommit: boolean, sender = first) =>
+      client.ask(END_TXN, { ...sender, isCommit }, isVersionTwo ? 5 : 4);
+    const first = { ...p.sender };
+    expect(await p.end(true)).toBe(0);
+    expect(await repeat(true)).toMatchObject({ error: 0, epoch: isVersionTwo ? 1 : -1 });
+    await producer(name);
+    expect(await repeat(true)).toMatchObject({ error: 0, epoch: -1 });
+    expect((await repeat(false)).error).toBe(CODE.producerFenced);
+    expect(await values(name)).toEqual(["0 a"]);
+  });
+
+  test("a timeout aborts the transaction, fences its producer, and is logged", async () => {
+    const { p, name } = await begin("slow", 1000);
+    expect(await p.send(0, "a")).toBe(0);
+    await produce(node.url, { topic: name, partition: 0 }, "plain");
+    await waitUntil("the abort", async () => (await values(name)).length > 0);
+    expect([await p.send(1, "b"), await p.end(true)]).toEqual([47, CODE.producerFenced]);
+    expect(await values(name)).toEqual(["1 plain"]);
+    expect(node.lines).toContainEqual(
+      expect.objectContaining({ event: "transaction_aborted", transactional_id: name }),
+    );
+  });
+
+  test("a transaction survives a kill of the node", async () => {
+    const { p, name } = await begin("kill");
+    expect([await p.send(0, "a"), await p.move(3)]).toEqual([0, 0]);
+    await node.kill("SIGKILL");
+    await start();
+    expect([await p.send(0, "a"), await p.send(1, "b")]).toEqual([0, 0]);
+    expect((await position(name, true)).error).toBe(CODE.unstableOffsetCommit);
+    await reconnect();
+    expect(await p.end(true)).toBe(0);
+    expect([await values(name), (await position(name)).nextOffset]).toEqual([["0 a", "1 b"], 3]);
+  });
 });
 
-test("a transaction that times out can only be aborted", async () => {
-  const p = await producer("slow", 50);
-  await p.open();
-  await p.send(0, "a");
-  const series = 'ayder_kafka_transactions_total{outcome="timed_out"}';
-  await waitUntil("it has timed out", async () => (await metric(series)) === 1);
-  await p.send(1, "b");
-  expect([await p.end(true), await p.end(false)]).toEqual([CODE.unknownProducerId, 0]);
-  expect(await values("slow")).toEqual([]);
-  const init = async (id: string, timeoutMs: number) =>
-    (await client.ask(INIT_PRODUCER_ID, { id, timeoutMs })).error;
-  expect([await init("x", 900_001), await init("x", 0)]).toEqual([50, 50]);
-  expect([await init("", 1), await init("x".repeat(513), 1)]).toEqual([42, 42]);
+test("a fenced producer gets the error of its request's version", async () => {
+  const old = await producer("fence");
+  expect([await old.open(), await old.send(0, "zombie")]).toEqual([0, 0]);
+  const fresh = await producer("fence");
+  const errors = async (api: typeof END_TXN | typeof ADD_OFFSETS_TO_TXN, ...versions: number[]) => {
+    const request = { ...old.sender, timeoutMs: 1000, isCommit: true };
+    const replies = versions.map((version) => client.ask(api as typeof END_TXN, request, version));
+    return (await Promise.all(replies)).map(({ error }) => error);
+  };
+  expect(await errors(END_TXN, 1, 2)).toEqual([47, 90]);
+  expect(await errors(ADD_OFFSETS_TO_TXN, 1, 2)).toEqual([47, 90]);
+  expect(await errors(INIT_PRODUCER_ID as never, 3, 4)).toEqual([47, 90]);
+  expect([await old.send(1, "x"), await old.open(), await old.move(1)]).toEqual([47, 90, 47]);
+  expect([await fresh.open(), await fresh.send(0, "a"), await fresh.end(true)]).toEqual([0, 0, 0]);
+  expect(await values("fence")).toEqual(["1 a"]);
 });
 
-test("a transaction with a deleted topic stores nothing", async () => {
+test("the longest timeout is a setting", async () => {
+  const init = async (timeoutMs: number) =>
+    (await client.ask(INIT_PRODUCER_ID, { id: "long", timeoutMs })).error;
+  expect([await init(3_600_000), await init(3_600_001)]).toEqual([0, 50]);
+});
+
+test("a transaction commits although one of its topics was deleted", async () => {
   const p = await producer("kept");
   await createTopic(node.url, "gone", 1);
-  expect(await p.open("missing")).toBe(CODE.unknownTopicOrPartition);
   expect([await p.open(), await p.send(0, "a"), await p.send(0, "b", 0, "gone")]).toEqual([
     0, 0, 0,
   ]);
   expect((await call(node.url, "/broker/topics/gone", { method: "DELETE" })).status).toBe(200);
-  expect([await p.end(true), await p.end(false)]).toEqual([CODE.unknownProducerId, 0]);
-  expect(await values("kept")).toEqual([]);
-});
-
-test("18 MB of binary records are committed whole, and a transaction above a limit is lost", async () => {
-  const record = { key: randomBytes(9), value: randomBytes(1_000_000) };
-  const fill = async (id: string, count: number) => {
-    const p = await producer(id);
-    await p.open();
-    let error = 0;
-    for (let i = 0; i < count && error === 0; i++) error = await p.send(i, [record], 0);
-    return { ...p, error };
-  };
-  const large = await fill("large", 25);
-  expect([large.error, await large.end(true)]).toEqual([
-    CODE.messageTooLarge,
-    CODE.unknownProducerId,
-  ]);
-  const held = [await fill("a", 18), await fill("b", 18), await fill("c", 18)];
-  expect(await metric('ayder_memory_bytes{owner="transactions"}')).toBeGreaterThan(54e6);
-  const last = await fill("d", 18);
-  expect([last.error, await last.end(true)]).toEqual([
-    CODE.policyViolation,
-    CODE.unknownProducerId,
-  ]);
-  for (const p of held) expect(await p.end(true)).toBe(0);
-  expect(await metric('ayder_memory_bytes{owner="transactions"}')).toBe(0);
-  const { endOffset, records } = await client.fetch("c", 0, 17);
-  expect(endOffset).toBe(18);
-  expect([only(records).key, only(records).value]).toEqual([record.key, record.value]);
-  for (const id of ["large", "d"]) expect((await client.fetch(id, 0, 0)).endOffset).toBe(0);
-});
-
-test("a narrow token reaches only its topics, and the ids that such a token has taken", async () => {
-  using shop = await KafkaClient.connect(port, { token: "shop" });
-  using bank = await KafkaClient.connect(port, { token: "bank" });
-  using reader = await KafkaClient.connect(port, { token: "reader" });
-  await createTopic(node.url, "bank.a", 1);
-  const p = await producer("shop.a", 600_000, shop);
-  expect([await p.open(), await p.send(0, "a")]).toEqual([0, 0]);
-  const foreign = [
-    await p.open("bank.a"),
-    await p.send(0, "x", 0, "bank.a"),
-    await p.move(1, undefined, "bank.a"),
-  ];
-  expect(foreign).toEqual(Array(3).fill(CODE.topicAuthorizationFailed));
-  for (const other of [bank, reader]) {
-    expect((await other.ask(INIT_PRODUCER_ID, { id: "shop.a", timeoutMs: 1000 })).error).toBe(53);
-    expect((await other.ask(END_TXN, { ...p.sender, isCommit: false })).error).toBe(53);
-  }
-  expect((await reader.ask(FIND_COORDINATOR, { keyType: 1, key: "x" }, 3)).error).toBe(53);
+  await createTopic(node.url, "gone", 1);
   expect(await p.end(true)).toBe(0);
-  expect([await values("shop.a"), await values("bank.a")]).toEqual([["a"], []]);
+  expect([await values("kept"), await values("gone")]).toEqual([["0 a"], []]);
 });
 
-test("after a restart a commit can be repeated, and an open transaction is not committed in part", async () => {
-  const [done, open] = [await producer("done"), await producer("open")];
-  for (const p of [done, open]) expect([await p.open(), await p.send(0, "a")]).toEqual([0, 0]);
-  await done.end(true);
-  await node.kill("SIGKILL");
-  await start();
-  await waitUntil("the node leads", async () => (await done.end(true)) === 0);
-  await open.send(1, "b");
-  expect([await open.end(true), await open.end(false)]).toEqual([CODE.unknownProducerId, 0]);
-  expect([await open.open(), await open.send(2, "c"), await open.end(true)]).toEqual([0, 0, 0]);
-  expect([await values("done"), await values("open")]).toEqual([["a"], ["c"]]);
-});
+test("tools see an open transaction within their scope, and an administrator aborts it", async () => {
+  using shop = await KafkaClient.connect(port, { token: "shop" });
+  const p = await producer("hung");
+  expect([await p.open(), await p.send(0, "a", 1), await p.send(1, "b", 1)]).toEqual([0, 0, 0]);
+  const { id, producerId, epoch } = p.sender;
+  const topics = [{ name: id, partitions: [1] }];
+  const describe = async (by: KafkaClient) =>
+    only((await by.ask(DESCRIBE_TRANSACTIONS, { ids: [id] })).transactions);
+  const list = async (by: KafkaClient) =>
+    (await by.ask(LIST_TRANSACTIONS, { states: ["Ongoing"], producerIds: [producerId] }))
+      .transactions;
+  const abort = async (by: KafkaClient) => {
+    const { markers } = await by.ask(WRITE_TXN_MARKERS, {
+      markers: [{ producerId, epoch, topics }],
+    });
+    return only(only(only(markers).topics).partitions).error;
+  };
 
-test("a follower refuses a transaction, and a leader without a quorum accepts no batch", async () => {
-  await using cluster = await startCluster({ env: KAFKA_ENV });
-  const [leader, followers] = [await cluster.leader(), await cluster.followers()];
-  await createTopic(leader.url, "cut", 1);
-  await cluster.same();
-  using own = await KafkaClient.connect(await kafkaPort(leader));
-  using other = await KafkaClient.connect(await kafkaPort(await cluster.follower()));
-  const p = await producer("cut", 600_000, own);
-  expect([await p.open(), await p.send(0, "a")]).toEqual([0, 0]);
-  expect((await other.ask(END_TXN, { ...p.sender, isCommit: true })).error).toBe(
-    CODE.notCoordinator,
+  expect(await describe(client)).toMatchObject({ error: 0, state: "Ongoing", producerId, topics });
+  expect(await list(client)).toEqual([{ id, producerId, state: "Ongoing" }]);
+  const described = only(
+    only((await client.ask(DESCRIBE_PRODUCERS, { topics })).topics).partitions,
   );
-  for (const follower of followers) follower.pause();
-  expect(await p.send(1, "b")).toBeOneOf([CODE.notLeader, CODE.requestTimedOut]);
+  expect(only(described.producers)).toMatchObject({ producerId, lastSequence: 1, openOffset: 0 });
+  expect([(await describe(shop)).error, await list(shop), await abort(shop)]).toEqual([53, [], 31]);
+
+  expect([await abort(client), await abort(client)]).toEqual([0, 0]);
+  expect(await describe(client)).toMatchObject({ state: "CompleteAbort", epoch: epoch + 1 });
+  expect([await p.end(true), await values(id, 1)]).toEqual([CODE.producerFenced, []]);
+  expect(await metric('ayder_kafka_transactions_total{outcome="aborted_by_operator"}')).toBe(1);
 });
+
+/** 1,000 with `TRANSACTION_MB=1000`. */
+const LARGE_MB = Number(process.env["TRANSACTION_MB"] ?? 60);
+
+test(`a transaction of ${LARGE_MB} MB commits on three nodes whose leader is killed in its middle`, async () => {
+  await using cluster = await startCluster({ env: KAFKA_ENV });
+  const first = await cluster.leader();
+  await createTopic(first.url, "large", 1);
+  let own = await KafkaClient.connect(await kafkaPort(first));
+  const p = await transactor(() => own, "large", { isVersionTwo: true });
+  const value = randomBytes(1_000_000);
+  const survivors = await cluster.followers();
+  const residentMb = (field: string) =>
+    survivors.map(({ process: { pid } }) => {
+      const status = readFileSync(`/proc/${pid}/status`, "utf8");
+      return Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1000);
+    });
+  const beforeMb = residentMb("VmRSS");
+  for (let i = 0; i < LARGE_MB; i++) {
+    if (i === LARGE_MB / 2) {
+      await first.kill();
+      own = await KafkaClient.connect(await kafkaPort(await cluster.leader()));
+    }
+    expect(await p.write(i, [{ key: `${i}`, value }])).toMatchObject({ error: 0, offset: i });
+  }
+  expect((await own.fetch("large", 0, 0)).records).toEqual([]);
+  expect(await p.end(true)).toBe(0);
+  console.log(`memory of the survivors: ${beforeMb} MB before, at most ${residentMb("VmHWM")} MB`);
+
+  for (let offset = 0; offset < LARGE_MB; ) {
+    const { records } = await own.fetch("large", 0, offset, { maxBytes: 8 << 20 });
+    expect(records).not.toBeEmpty();
+    for (const record of records)
+      expect([`${record.key}`, value.equals(record.value!)]).toEqual([`${offset++}`, true]);
+  }
+  own[Symbol.dispose]();
+  first.start();
+  await cluster.ready();
+  await cluster.same();
+}, 600_000);

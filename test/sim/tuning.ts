@@ -151,7 +151,12 @@ const BROKER: Choices<BrokerTuning> = {
   transactionalIdsMax: [],
   transactionalIdBytesMax: [],
   transactionalIdIdleMsMax: [],
-  transactionalIdIdleMsMin: [],
+  transactionGraceMs: [0, 500],
+  transactionRangesMax: [],
+  rangesSweptMax: [1, 3],
+  transactionalIdsBytesMax: [],
+  stagedIdsMax: [],
+  listedIdsMax: [],
 };
 
 const RAFT: Choices<NonNullable<NodeTuning["raft"]>> = {

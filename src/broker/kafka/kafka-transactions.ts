@@ -1,64 +1,46 @@
-// Decides Kafka's transactions on the leader. Their records and positions wait in its memory, and a commit writes them into
-// one log entry, so the log never has an aborted record.
-//
-// The log has the phase of each id. A transaction that is open there and missing from memory is *lost*: the leader has
-// changed, or it has timed out or passed a limit. It can only be aborted. A quorum confirms every answer, because a deposed
-// leader would otherwise accept a batch that the commit at the new leader then lacks.
+// The coordinator of Kafka's transactions: decides on the leader which producer holds an id, and whether its request may open,
+// fill or end a transaction. A quorum confirms every answer, because clients give up after most errors. A transaction ends in
+// the way in which it began: in the log, or in the leader's memory if the feature level was too low.
 
 import { encodeText } from "../../lib/bytes.ts";
-import { fail, type Result, succeed } from "../../lib/result.ts";
-import { type Refusal, refuse } from "../../model/errors.ts";
+import { fail, succeed } from "../../lib/result.ts";
+import type { Refusal } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
-import { type EncodedBatch, emptyRequest } from "../../model/produce.ts";
-import { EPOCH_MAX, SEQUENCE_MAX } from "../../model/producer-codec.ts";
-import type { IdState, ProducerEpoch } from "../../model/transactional-id.ts";
+import type { EncodedBatch } from "../../model/produce.ts";
+import { EPOCH_MAX } from "../../model/producer-codec.ts";
+import { type IdState, NOBODY, type ProducerEpoch } from "../../model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { isKafkaGroupName, type Topic } from "../../topics/mod.ts";
+import { isKafkaGroupName, nameOfPlace } from "../../topics/mod.ts";
 import type { Caller, GroupError } from "../groups/classic-protocol.ts";
+import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
-import { ADVANCE_RESERVED_BYTES, type Sequences } from "./sequences.ts";
-import { nameOfPosition, Staged, type StagedBatch } from "./staged.ts";
+import { RangeSweeper } from "./range-sweeper.ts";
+import type { Sequences } from "./sequences.ts";
+import type { StagedBatch } from "./staged.ts";
+import { StagedTransactions } from "./staged-transactions.ts";
+import type { Decision, Endings, Transactor } from "./transaction-protocol.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
-const NOBODY: ProducerEpoch = { producerId: -1, epoch: 0 };
-
-/** Why a request of a transaction fails, by the name of Kafka's error. A lost transaction is `unknownProducerId`. */
-export type TransactionError =
-  | GroupError
-  | "invalidRequest"
-  | "policyViolation"
-  | "outOfOrderSequence"
-  | "invalidProducerEpoch"
-  | "invalidTransactionState"
-  | "invalidProducerIdMapping"
-  | "invalidTransactionTimeout"
-  | "transactionalIdAuthorizationFailed"
-  | "unknownProducerId";
-
-/** The sender of a request. */
-export interface Transactor extends ProducerEpoch {
-  readonly id: string;
-  /** The topics of its token; empty for all topics. */
-  readonly scope: string;
-}
-
-/** Kafka's transactions, as the listener uses them. */
+/** Kafka's transactions, as the listeners use them. */
 export type KafkaTransactionApi = Pick<
   KafkaTransactions,
-  "init" | "open" | "stage" | "stagePositions" | "end" | "unstable"
+  "init" | "open" | "admit" | "noteRefused" | "addPositions" | "end" | "abort" | "unstable"
 >;
 
-type Decision<T> = Result<T, TransactionError>;
+/** The end of a transaction: the run with which its producer goes on, and the batches that waited in memory and are stored now. */
+export type Ended = ProducerEpoch & { readonly stored: readonly StagedBatch[] };
+
 type Outcome<T = undefined> = Promise<Decision<T>>;
-type Ending = "committed" | "aborted" | "fenced" | "timed_out" | "refused" | "leader_changed";
 
 interface Parts {
   readonly replica: Replica;
   readonly producer: Producer;
   readonly sequences: Sequences;
+  readonly commits: GroupCommits;
   readonly groups: Pick<KafkaGroups, "fence" | "plan">;
 }
 
@@ -66,33 +48,50 @@ const DONE = succeed(undefined);
 
 /** The coordinator of all transactional ids. */
 export class KafkaTransactions {
+  readonly logged: LoggedTransactions;
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
   readonly #ids: TransactionalIds;
-  readonly #open = new Map<string, Staged>();
-  /** The positions of commits whose entries may not be applied yet. */
-  readonly #committing = new Set<Staged["groups"]>();
-  readonly #ended: Record<Ending, number> = {
+  readonly #staged: StagedTransactions;
+  readonly #sweeper: RangeSweeper;
+  readonly #ended: Endings = {
     committed: 0,
     aborted: 0,
     fenced: 0,
     timed_out: 0,
+    aborted_by_operator: 0,
+    restored: 0,
     refused: 0,
     leader_changed: 0,
   };
-  #memoryBytes = 0;
 
   constructor(parts: Parts, tuning: BrokerTuning) {
+    const ids = new TransactionalIds(parts.replica, tuning);
     this.#parts = parts;
     this.#tuning = tuning;
-    this.#ids = new TransactionalIds(parts.replica, tuning);
-    parts.replica.leadership.onEnd(() => this.#drop());
+    this.#ids = ids;
+    this.logged = new LoggedTransactions({ ...parts, ids }, tuning);
+    this.#staged = new StagedTransactions({ ...parts, ids, ended: this.#ended }, tuning);
+    this.#sweeper = new RangeSweeper(parts.replica, tuning);
   }
 
-  /** The known ids, the open transactions with their memory, and how those that this node held have ended. */
-  counts(): { ids: number; open: number; bytes: number; ended: Readonly<Record<string, number>> } {
-    const [ids, open] = [this.#ids.size, this.#open.size];
-    return { ids, open, bytes: this.#memoryBytes, ended: this.#ended };
+  /** The known ids, the open transactions with their memory, and how those that this node has decided have ended. */
+  counts() {
+    const { ids, transactions } = this.#parts.replica.state;
+    const tableBytes = ids.size === 0 ? 0 : ids.memoryBytes + transactions.memoryBytes;
+    return {
+      ids: ids.size,
+      evictedIds: this.#ids.evicted,
+      open: this.#staged.size + transactions.openCount,
+      ranges: transactions.rangeCount,
+      rangesMax: this.#tuning.transactionRangesMax,
+      bytes: this.#staged.memoryBytes + this.logged.memoryBytes + tableBytes,
+      ended: this.#ended as Readonly<Endings>,
+    };
+  }
+
+  get #isLogging(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.loggedTransactions;
   }
 
   /**
@@ -106,228 +105,261 @@ export class KafkaTransactions {
         return fail("invalidRequest");
       if (timeoutMs < 1 || timeoutMs > this.#tuning.transactionMsMax)
         return fail("invalidTransactionTimeout");
-      const old = this.#ids.get(id);
-      if (old === undefined && this.#ids.isFull) return fail("policyViolation");
+      const old = this.#stateOf(id);
+      if (old === undefined && this.#ids.isFull) return fail("coordinatorLoading");
       if (old !== undefined && !mayUse(sender, old))
         return fail("transactionalIdAuthorizationFailed");
       const isHolder = old !== undefined && sender.producerId >= 0;
       if (isHolder && isSame(sender, old.replaced)) return succeed(old);
-      if (isHolder && !isSame(sender, old)) return fail("invalidProducerEpoch");
-      const next =
-        old === undefined || old.epoch >= EPOCH_MAX - 1
-          ? { producerId: freshId, epoch: 0 }
-          : { producerId: old.producerId, epoch: old.epoch + 1 };
+      if (isHolder && !isSame(sender, old)) return fail("producerFenced");
+      const run = old === undefined ? { producerId: freshId, epoch: 0 } : runAfter(old, freshId);
       const replaced = isHolder ? old : NOBODY;
-      this.#release(id, "fenced");
-      this.#write(id, { ...next, timeMs: 0, timeoutMs, phase: "none", replaced, scope });
-      return succeed(next);
+      const committed = old === undefined || old.phase === "open" ? NOBODY : old.committed;
+      const history = { replaced, committed, transaction: 0, isStrict: true };
+      this.#replace(
+        id,
+        { ...run, ...history, timeMs: 0, timeoutMs, phase: "none", scope },
+        "fenced",
+      );
+      return succeed(run);
     });
   }
 
   /** Begins a transaction, unless one is open. */
   open(sender: Transactor): Outcome {
-    return this.#asHolder(sender, (state, staged) => {
-      if (state.phase === "open") return staged === undefined ? fail("unknownProducerId") : DONE;
-      const deadlineMs = this.#parts.replica.clock.monotonicMs() + state.timeoutMs;
-      const fresh = new Staged(deadlineMs, TransactionalIds.bytesOf(sender.id, state));
-      this.#open.set(sender.id, fresh);
-      this.#memoryBytes += fresh.memoryBytes;
-      this.#write(sender.id, { ...state, phase: "open", replaced: NOBODY });
-      return DONE;
+    return this.#asHolder(sender, (state) => {
+      const opened = this.#opened(sender.id, state);
+      const running = this.logged.running.get(sender.id);
+      if (running !== undefined)
+        running.connectedMs = Math.max(running.connectedMs, sender.connectedMs);
+      return opened;
     });
+  }
+
+  #opened(id: string, state: IdState): Decision {
+    if (state.phase === "open")
+      return state.transaction > 0 || this.#staged.has(id) ? DONE : fail("unknownProducerId");
+    if (this.#isLogging) return this.logged.open(id, state) ? DONE : fail("coordinatorLoading");
+    this.#staged.open(id, state);
+    return DONE;
+  }
+
+  /** Checks that the sender's transaction is open for a write. */
+  #writable({ id, isVersionTwo }: Transactor, state: IdState): Decision {
+    if (state.phase === "open") return DONE;
+    const opensItself = isVersionTwo && this.#isLogging;
+    return opensItself ? this.#opened(id, state) : fail("invalidTransactionState");
   }
 
   /**
-   * Adds a copy of a batch to the open transaction. A lost transaction discards it without an error, since clients repeat a batch
-   * after most errors; its commit fails.
+   * Decides on a transactional batch. Returns undefined if the caller must submit it now, like any batch: `batch.transaction` is
+   * set then. Otherwise it is refused, or waits in this leader's memory.
    */
-  stage(sender: Transactor, batch: EncodedBatch, valueBytes: number): Refusal | Outcome {
-    const { replica, producer } = this.#parts;
-    const refusal =
-      batchRefusal(replica, batch) ??
-      replica.gate.diskRefusal ??
-      producer.leads.refusal(batch.eventMsMax);
+  admit(
+    sender: Transactor,
+    batch: EncodedBatch,
+    valueBytes: number,
+  ): Refusal | Outcome | undefined {
+    const { replica, sequences } = this.#parts;
+    const refusal = batchRefusal(replica, batch);
     if (refusal !== undefined) return refusal;
-    let tooMuch: Refusal | undefined;
-    const outcome = this.#asHolder(sender, ({ phase }, staged) => {
-      if (phase !== "open") return fail("invalidTransactionState");
-      const verdict = staged?.check(batch);
-      if (staged === undefined || verdict === "repeat") return DONE;
-      if (verdict === "gap" || (verdict === "first" && this.#isLate(batch)))
-        return fail("outOfOrderSequence");
-      tooMuch = this.#grow(sender.id, staged, () => staged.addBatch(batch, valueBytes));
-      return DONE;
-    });
-    return tooMuch ?? outcome;
+    const held = this.#held(sender);
+    if (!held.ok) return this.#decide(() => held);
+    const state = held.value;
+    if (state.phase === "open" ? state.transaction === 0 : !this.#isLogging) {
+      const staged =
+        state.phase === "open"
+          ? this.#staged.addBatch(sender.id, batch, valueBytes)
+          : fail("invalidTransactionState" as const);
+      return "ok" in staged ? this.#decide(() => staged) : staged;
+    }
+    const verdict = sequences.check(batch);
+    // A repeated batch gets its first answer, even if its transaction has ended.
+    if (verdict === "repeat") return undefined;
+    const writable = this.#writable(sender, state);
+    const running = this.logged.running.get(sender.id);
+    if (running === undefined) return this.#decide(() => writable);
+    const lowest = this.logged.noteSequence(running, batch);
+    // A partition takes any first batch of an unknown producer. But that may have overtaken one that was refused.
+    const firstSequence = sender.isVersionTwo && state.isStrict ? 0 : (lowest ?? Infinity);
+    if (sequences.known.batches === 0 && batch.sequence > firstSequence)
+      return this.#decide(() => fail("outOfOrderSequence"));
+    batch.transaction = running.head.number;
+    batch.mayLeaveGap = !state.isStrict && lowest === undefined;
+    return this.logged.rangeRefusal;
   }
 
-  /** Whether a batch belongs to a transaction that has ended. A gap is no error here: a lost transaction leaves one. */
-  #isLate(batch: EncodedBatch): boolean {
-    const { sequences } = this.#parts;
-    if (sequences.check(batch) === "next") return false;
-    const { epoch, nextSequence } = sequences.known;
-    const ahead = (batch.sequence - nextSequence) & SEQUENCE_MAX;
-    return epoch === batch.epoch && ahead > SEQUENCE_MAX / 2;
+  /** Notes a transactional batch that the listener has refused, so that the next one does not take its place. */
+  noteRefused(
+    id: string,
+    batch: ProducerEpoch & Parameters<LoggedTransactions["noteSequence"]>[1],
+  ): void {
+    const running = this.logged.running.get(id);
+    const state = this.#ids.get(id);
+    if (running && state && isSame(batch, state)) this.logged.noteSequence(running, batch);
   }
 
   /** Adds positions of a group to the open transaction. Resolves with the error of each. */
-  stagePositions(
+  addPositions(
     sender: Transactor,
     caller: Caller,
     positions: readonly Position[],
   ): Outcome<readonly (GroupError | undefined)[]> {
-    return this.#asHolder(sender, ({ phase }, staged) => {
+    return this.#asHolder(sender, (state) => {
       const { groups, replica } = this.#parts;
-      if (phase !== "open") return fail("invalidTransactionState");
-      if (!isKafkaGroupName(caller.group)) return fail("invalidGroupId");
-      if (staged === undefined) return succeed([]);
+      const { group } = caller;
+      const writable = this.#writable(sender, state);
+      if (!writable.ok) return writable;
+      if (!isKafkaGroupName(group)) return fail("invalidGroupId");
+      const running = this.logged.running.get(sender.id);
+      if (running === undefined && !this.#staged.has(sender.id)) return succeed([]);
       // Before version 3 the request names no member, and only the transactional id fences.
       const isMember = caller.generation >= 0 || caller.memberId !== "";
       const error = isMember ? groups.fence(caller) : undefined;
       if (error !== undefined) return fail(error);
-      const { errors } = groups.plan(caller.group, positions);
-      const tooMuch = this.#grow(sender.id, staged, () => {
-        for (const [i, position] of positions.entries()) {
-          const topicId = replica.state.byName(position.topic)?.id;
-          if (errors[i] === undefined) staged.addPosition(caller.group, { ...position, topicId });
-        }
+      const { errors } = groups.plan(group, positions);
+      const sound = positions.flatMap((position, i) => {
+        const topicId = replica.state.byName(position.topic)?.id ?? 0;
+        const metadata = new Uint8Array(position.metadata);
+        const nextOffset = Math.min(position.nextOffset, Number.MAX_SAFE_INTEGER - 1);
+        return errors[i] === undefined
+          ? [{ ...position, topicId, group, metadata, nextOffset }]
+          : [];
       });
-      return tooMuch === undefined ? succeed(errors) : fail("invalidCommitOffsetSize");
+      const fits =
+        running === undefined
+          ? this.#staged.addPositions(sender.id, group, sound)
+          : this.logged.addPositions(running, sound);
+      return fits ? succeed(errors) : fail("invalidCommitOffsetSize");
     });
   }
 
-  /** Adds to a transaction. One that passes a limit is lost, so that it cannot be committed without the refused part. */
-  #grow(id: string, staged: Staged, add: () => void): Refusal | undefined {
-    const { stagedBytesMax } = this.#tuning;
-    this.#memoryBytes -= staged.memoryBytes;
-    add();
-    this.#memoryBytes += staged.memoryBytes;
-    const tooLarge = this.#parts.replica.gate.sizeRefusal(staged.entryBytes);
-    if (tooLarge === undefined && this.#memoryBytes <= stagedBytesMax) return undefined;
-    this.#release(id, "refused");
-    if (tooLarge === undefined)
-      return refuse("limit_exceeded", `Open transactions may hold ${stagedBytesMax} bytes in all`);
-    const message = `Transaction has ${staged.entryBytes} bytes: the limit is ${tooLarge.fields?.["max_bytes"]}`;
-    return refuse("payload_too_large", message);
-  }
-
-  /** Commits or aborts the open transaction. Resolves with the batches that this request has stored: none if it is a repetition. */
-  end(sender: Transactor, isCommit: boolean): Outcome<readonly StagedBatch[]> {
-    let positions: Staged["groups"] | undefined;
-    const outcome = this.#asHolder<readonly StagedBatch[]>(sender, (state, staged) => {
-      if (state.phase !== "open")
-        return isCommit === (state.phase === "committed")
-          ? succeed([])
-          : fail("invalidTransactionState");
-      if (!isCommit) return this.#abort(sender.id, state, staged);
-      if (staged === undefined) return fail("unknownProducerId");
-      positions = staged.groups;
-      this.#committing.add(positions);
-      return this.#commit(sender.id, state, staged);
+  /** Commits or aborts the open transaction. @param freshId An unused producer id. */
+  end(sender: Transactor, isCommit: boolean, freshId: number): Outcome<Ended> {
+    return this.#decide(() => {
+      const held = this.#held(sender);
+      if (held.ok) return this.#end(sender, held.value, isCommit, freshId);
+      const state = this.#ids.get(sender.id);
+      if (state === undefined || !mayUse(sender, state)) return held;
+      const isOwnEnd = isSame(sender, state.replaced) && state.phase !== "none";
+      if (isOwnEnd && isCommit === (state.phase === "committed")) return ended(state);
+      // A stream processor repeats its last commit after a recovery. The reply must not hand it its successor's epoch.
+      return isCommit && isSame(sender, state.committed) ? ended(sender) : held;
     });
-    return outcome.finally(() => positions && this.#committing.delete(positions));
   }
 
-  #abort(id: string, state: IdState, staged: Staged | undefined): Decision<readonly []> {
-    const partitions = [...(staged?.partitions.values() ?? [])];
-    this.#parts.replica.batcher.open(
-      TransactionalIds.bytesOf(id, state) + partitions.length * ADVANCE_RESERVED_BYTES,
-    );
-    for (const batches of partitions) {
-      const last = batches.at(-1) as StagedBatch;
-      if (this.#topicOf(last) !== undefined) this.#advance(last, 0);
+  #end(sender: Transactor, state: IdState, isCommit: boolean, freshId: number): Decision<Ended> {
+    const { id } = sender;
+    const running = this.logged.running.get(id);
+    const isOpen = state.phase === "open";
+    const raisesEpoch =
+      sender.isVersionTwo && this.#isLogging && (running !== undefined || !isOpen);
+    if (!isOpen && !raisesEpoch)
+      return isCommit === (state.phase === "committed")
+        ? ended(state)
+        : fail("invalidTransactionState");
+    if (!isOpen && isCommit) return fail("invalidTransactionState");
+    if (!raisesEpoch && sender.connectedMs < (running?.connectedMs ?? Number.NEGATIVE_INFINITY))
+      return fail("connectionTooOld");
+    const next: IdState = {
+      ...state,
+      ...(raisesEpoch && { ...runAfter(state, freshId), replaced: sender, isStrict: true }),
+      phase: isCommit ? "committed" : "aborted",
+      committed: isCommit ? sender : NOBODY,
+      transaction: 0,
+    };
+    if (running !== undefined) {
+      this.logged.end(running, isCommit, next);
+      this.#ended[isCommit ? "committed" : "aborted"] += 1;
+    } else if (isCommit) {
+      const stored = this.#staged.commit(id, next);
+      return stored.ok ? ended(next, stored.value) : stored;
+    } else this.#staged.abort(id, next);
+    return ended(next);
+  }
+
+  /** Aborts the open transaction of an id for an operator, and fences its producer. @param run If set, it must hold the id. */
+  abort(id: string, run?: ProducerEpoch): Outcome {
+    return this.#decide(() => {
+      const state = this.#stateOf(id);
+      if (state === undefined) return fail("transactionalIdNotFound");
+      if (run !== undefined && !isSame(run, state)) return fail("producerFenced");
+      if (state.phase !== "open") return fail("invalidTransactionState");
+      this.#fence(id, state, "aborted_by_operator");
+      return DONE;
+    });
+  }
+
+  /** Aborts a transaction that its producer has not ended. The new epoch keeps the producer from committing the rest. */
+  #fence(id: string, state: IdState, why: keyof Endings): void {
+    const { producerId, epoch, timeoutMs } = state;
+    const history = { replaced: NOBODY, committed: NOBODY, transaction: 0 };
+    this.#replace(id, { ...state, ...history, epoch: epoch + 1, phase: "aborted" }, why);
+    const fields = { transactional_id: id, producer_id: producerId, why, timeout_ms: timeoutMs };
+    this.#parts.replica.logger.warn("transaction_aborted", fields);
+  }
+
+  /** Writes the state of another run of an id, and aborts the open transaction in the same entry. */
+  #replace(id: string, next: IdState, why: keyof Endings): void {
+    const running = this.logged.running.get(id);
+    this.#staged.release(id, why);
+    if (running === undefined) this.#ids.write(id, next);
+    else {
+      this.logged.end(running, false, next);
+      this.#ended[why] += 1;
     }
-    this.#ids.set(id, { ...state, phase: "aborted" });
-    this.#release(id, "aborted");
-    return succeed([]);
-  }
-
-  #commit(id: string, state: IdState, staged: Staged): Decision<readonly StagedBatch[]> {
-    const { replica, producer, groups } = this.#parts;
-    const all = [...staged.partitions.values()].flat();
-    const plans = Array.from(staged.groups, ([name, held]) =>
-      groups.plan(name, [...held.values()]),
-    );
-    const isWhole =
-      (all.length === 0 || replica.gate.diskRefusal === undefined) &&
-      all.every((batch) => this.#topicOf(batch) !== undefined) &&
-      plans.every(({ errors }) => errors.every((error) => error === undefined));
-    this.#release(id, isWhole ? "committed" : "refused");
-    if (!isWhole) return fail("unknownProducerId");
-    for (const { topicId, partition, eventMsMax } of all)
-      producer.leads.raise(topicId, partition, eventMsMax);
-    replica.batcher.open(staged.entryBytes);
-    const request = { ...emptyRequest(), isEncoded: true };
-    for (const batches of staged.partitions.values()) {
-      let offset = 0;
-      for (const batch of batches) {
-        request.body = batch.body;
-        request.count = batch.count;
-        offset = producer.append(this.#topicOf(batch) as Topic, batch.partition, request);
-      }
-      this.#advance(batches.at(-1) as StagedBatch, offset);
-    }
-    for (const { write } of plans) write();
-    this.#ids.set(id, { ...state, phase: "committed" });
-    return succeed(all);
-  }
-
-  /** Logs a transaction's last batch in a partition, so that a late copy of any of its batches cannot join the next one. */
-  #advance(last: StagedBatch, firstOffset: number): void {
-    this.#parts.sequences.check(last);
-    this.#parts.sequences.advance(last, firstOffset);
-  }
-
-  #topicOf({ topicId }: StagedBatch): Topic | undefined {
-    const topic = this.#parts.replica.state.byId(topicId);
-    return topic?.isBeingDeleted === false ? topic : undefined;
   }
 
   /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
   unstable(group: string): (place: Place) => boolean {
-    const held = [...Array.from(this.#open.values(), ({ groups }) => groups), ...this.#committing];
-    const names = new Set(held.flatMap((groups) => [...(groups.get(group)?.keys() ?? [])]));
-    return (place) => names.has(nameOfPosition(group, place));
+    const { state } = this.#parts.replica;
+    const isStaged = this.#staged.unstable(group);
+    const held = [...state.transactions.open()].flatMap(({ groups }) => groups.get(group) ?? []);
+    return (place) => {
+      const name = nameOfPlace({ ...place, topicId: state.byName(place.topic)?.id ?? 0 });
+      return isStaged(place) || held.some((positions) => positions.has(name));
+    };
   }
 
-  /** Drops the transactions that have timed out, and forgets idle ids. */
+  /** Aborts the transactions that have timed out, and forgets ranges and ids that are of no more use. */
   tick(): void {
-    const nowMs = this.#parts.replica.clock.monotonicMs();
-    for (const [id, { deadlineMs }] of this.#open)
-      if (deadlineMs <= nowMs) this.#release(id, "timed_out");
+    const { running } = this.logged;
+    if (this.#parts.replica.gate.refusal === undefined)
+      for (const one of running.values()) this.#expire(one);
+    this.#staged.tick();
+    this.#sweeper.tick();
     this.#ids.tick();
   }
 
-  /** This node is no longer the leader: all open transactions are lost. */
-  #drop(): void {
-    for (const id of this.#open.keys()) this.#release(id, "leader_changed");
+  #expire({ head, deadlineMs }: Running): void {
+    if (this.#parts.replica.clock.monotonicMs() < deadlineMs) return;
+    // Only a repair can have lost the id of an open transaction.
+    const state = this.#ids.get(head.id) ?? LOST_ID;
+    this.#fence(head.id, state, this.logged.isRestored(head) ? "restored" : "timed_out");
   }
 
-  #release(id: string, ending: Ending): void {
-    const staged = this.#open.get(id);
-    if (staged === undefined) return;
-    this.#open.delete(id);
-    this.#memoryBytes -= staged.memoryBytes;
-    this.#ended[ending] += 1;
+  /** The state of an id, once a transaction that is overdue has been aborted. */
+  #stateOf(id: string): IdState | undefined {
+    const running = this.logged.running.get(id);
+    if (running !== undefined) this.#expire(running);
+    return this.#ids.get(id);
   }
 
-  #write(id: string, state: IdState): void {
-    this.#parts.replica.batcher.open(TransactionalIds.bytesOf(id, state));
-    this.#ids.set(id, state);
+  /** The state of an id, if the sender holds it. */
+  #held(sender: Transactor): Decision<IdState> {
+    const state = this.#stateOf(sender.id);
+    if (state !== undefined && !mayUse(sender, state))
+      return fail("transactionalIdAuthorizationFailed");
+    if (state?.producerId !== sender.producerId) return fail("invalidProducerIdMapping");
+    return state.epoch === sender.epoch && state.epoch < EPOCH_MAX
+      ? succeed(state)
+      : fail("producerFenced");
   }
 
-  /** Decides a request if its sender holds the id. */
-  #asHolder<T>(
-    sender: Transactor,
-    decide: (state: IdState, staged: Staged | undefined) => Decision<T>,
-  ): Outcome<T> {
+  #asHolder<T>(sender: Transactor, decide: (state: IdState) => Decision<T>): Outcome<T> {
     return this.#decide(() => {
-      const state = this.#ids.get(sender.id);
-      if (state !== undefined && !mayUse(sender, state))
-        return fail("transactionalIdAuthorizationFailed");
-      if (state?.producerId !== sender.producerId) return fail("invalidProducerIdMapping");
-      if (state.epoch !== sender.epoch) return fail("invalidProducerEpoch");
-      return decide(state, this.#open.get(sender.id));
+      const held = this.#held(sender);
+      return held.ok ? decide(held.value) : held;
     });
   }
 
@@ -345,6 +377,28 @@ export class KafkaTransactions {
     );
   }
 }
+
+const LOST_ID: IdState = {
+  producerId: 0,
+  epoch: 0,
+  timeMs: 0,
+  timeoutMs: 0,
+  phase: "none",
+  replaced: NOBODY,
+  committed: NOBODY,
+  scope: "",
+  transaction: 0,
+  isStrict: true,
+};
+
+const ended = (
+  { producerId, epoch }: ProducerEpoch,
+  stored: readonly StagedBatch[] = [],
+): Decision<Ended> => succeed({ producerId, epoch, stored });
+
+/** The next run of an id. No producer gets the highest epoch, so that there is always one left to fence it. */
+const runAfter = ({ producerId, epoch }: ProducerEpoch, freshId: number): ProducerEpoch =>
+  epoch >= EPOCH_MAX - 1 ? { producerId: freshId, epoch: 0 } : { producerId, epoch: epoch + 1 };
 
 const isSame = (left: ProducerEpoch, right: ProducerEpoch): boolean =>
   left.producerId === right.producerId && left.epoch === right.epoch;

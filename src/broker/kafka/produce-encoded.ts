@@ -15,8 +15,11 @@ import { EPOCH_MAX, SEQUENCE_MAX } from "../../model/producer-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { noSuchPartition, type Topic } from "../../topics/mod.ts";
 import type { Producer } from "../produce.ts";
+import { COMMAND_RESERVED_BYTES, type LoggedTransactions } from "./logged-transactions.ts";
 import { ADVANCE_RESERVED_BYTES, type Sequences, type Verdict } from "./sequences.ts";
 
+/** The space for a batch's producer and for its range in a transaction. */
+const STATE_RESERVED_BYTES = ADVANCE_RESERVED_BYTES + COMMAND_RESERVED_BYTES;
 const NO_BODY = new Uint8Array(0);
 const NO_TOPIC = refuse("topic_not_found");
 const NOT_YET = refuse(
@@ -31,11 +34,18 @@ const INVALID = refuse(
 /** Adds batches of encoded records to the log. */
 export class EncodedProducer {
   readonly #sequences: Sequences;
+  readonly #logged: LoggedTransactions;
   readonly #replica: Replica;
   readonly #producer: Producer;
   readonly #request: ProduceRequest = { ...emptyRequest(), isEncoded: true };
 
-  constructor(replica: Replica, producer: Producer, sequences: Sequences) {
+  constructor(
+    replica: Replica,
+    producer: Producer,
+    sequences: Sequences,
+    logged: LoggedTransactions,
+  ) {
+    this.#logged = logged;
     this.#replica = replica;
     this.#producer = producer;
     this.#sequences = sequences;
@@ -49,7 +59,9 @@ export class EncodedProducer {
     batch.appendMs = -1;
     // Check the sequence before the free space: a retry gets the original answer, even on a full disk.
     const verdict = batch.producerId < 0 ? "next" : this.#sequences.check(batch);
-    if (verdict === "next") return this.#append(waiter, topic, batch);
+    const isGap =
+      verdict === "out_of_sequence" && batch.mayLeaveGap && this.#sequences.isAhead(batch);
+    if (verdict === "next" || isGap) return this.#append(waiter, topic, batch);
     if (verdict === "repeat") this.#repeat(waiter, batch);
     else this.#refuseLater(waiter, batch, verdict);
     return undefined;
@@ -63,13 +75,14 @@ export class EncodedProducer {
     if (refusal !== undefined) return refusal;
     leads.raise(topic.id, partition, eventMsMax);
     const isIdempotent = batch.producerId >= 0;
-    batcher.open(isIdempotent ? body.length + ADVANCE_RESERVED_BYTES : body.length);
+    batcher.open(isIdempotent ? body.length + STATE_RESERVED_BYTES : body.length);
     const request = this.#request;
     request.body = body;
     request.count = count;
     const firstOffset = this.#producer.append(topic, partition, request);
     request.body = NO_BODY;
     if (isIdempotent) this.#sequences.advance(batch, firstOffset);
+    if (batch.transaction > 0) this.#logged.addRange(batch, firstOffset);
     batch.appendMs = batcher.timestampMs;
     // Offsets that only the leader has can be given out again, so the answer waits for a majority at least.
     const duplicate = isIdempotent ? DUPLICATE.no : DUPLICATE.unchecked;

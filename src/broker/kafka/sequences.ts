@@ -16,6 +16,7 @@ import {
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { ProducerTable } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { SettledTime } from "./settled-time.ts";
 
 const COMMAND_RESERVED_BYTES = COMMAND_HEADER_BYTES + PRODUCER_BODY_BYTES_MAX;
 /** Bytes that `advance` may add to a log entry: the producer's state, and the removal of the oldest producer. */
@@ -42,16 +43,14 @@ export class Sequences {
   readonly #growth: Pending<undefined>;
   readonly #oldest = newProducerState();
   #written = this.known;
-  /** The log's time at two earlier moments, and when the later one was by the monotonic clock. */
-  #earlier:
-    | { readonly settledMs: number; readonly logMs: number; readonly atMs: number }
-    | undefined;
+  readonly #time: SettledTime;
   readonly #put = (writer: ByteWriter): void => putProducer(writer, this.#written);
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#growth = replica.leadership.pending();
     this.#tuning = tuning;
+    this.#time = new SettledTime(replica, tuning);
     replica.leadership.onEnd(() => this.#underWay.trim(Number.MAX_SAFE_INTEGER));
   }
 
@@ -74,6 +73,14 @@ export class Sequences {
       return "repeat";
     }
     return "out_of_sequence";
+  }
+
+  /** After `check`: whether a batch is no late copy of an earlier one, although it may leave a gap. */
+  isAhead({ epoch, sequence }: EncodedBatch): boolean {
+    const { known } = this;
+    return (
+      epoch !== known.epoch || ((sequence - known.nextSequence) & SEQUENCE_MAX) <= SEQUENCE_MAX / 2
+    );
   }
 
   /** Adds a producer's new state to the entry that has the batch's records. `check` must just have answered `next`. */
@@ -103,7 +110,7 @@ export class Sequences {
     const { batcher, gate, state, writes } = this.#replica;
     if (state.producers.size === 0 || gate.refusal !== undefined) return;
     this.#underWay.trim(this.#replica.appliedIndex);
-    const idleMs = this.#settledMs() - this.#tuning.producerIdleMsMax;
+    const idleMs = this.#time.now() - this.#tuning.producerIdleMsMax;
     for (let left = this.#tuning.forgottenPerTickMax; left > 0 && this.#findOldest(); left--) {
       const isIdle = this.#oldest.timeMs <= idleMs;
       if (!isIdle && !this.#isCrowded) return;
@@ -116,15 +123,6 @@ export class Sequences {
 
   get memoryBytes(): number {
     return this.#replica.state.producers.memoryBytes + this.#underWay.memoryBytes;
-  }
-
-  /** The log's time a while ago. A clock that is set forward would otherwise make busy producers idle, and their repeats doubles. */
-  #settledMs(): number {
-    const { clock, writes } = this.#replica;
-    const atMs = clock.monotonicMs();
-    if (this.#earlier === undefined || atMs - this.#earlier.atMs >= this.#tuning.producerGraceMs)
-      this.#earlier = { settledMs: this.#earlier?.logMs ?? 0, logMs: writes.entryMs, atMs };
-    return this.#earlier.settledMs;
   }
 
   get #isCrowded(): boolean {

@@ -1,9 +1,10 @@
-// Keeps the states of transactional ids on the leader: the applied ones, and those in entries that are not applied yet.
-// Forgets ids that are idle.
+// Keeps the states of Kafka's transactional ids on the leader: the applied ones, and those in entries that are not applied yet.
+// Forgets ids that are idle, and the oldest ended ones when there are too many.
 
 import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
-import { KEYED_FIXED_BYTES, KEYED_NO_TOPIC, KEYED_TABLE } from "../../model/keyed-commands.ts";
+import { FEATURE } from "../../model/features.ts";
+import { KEYED_FIXED_BYTES } from "../../model/keyed-commands.ts";
 import {
   decodeIdState,
   encodeIdState,
@@ -13,96 +14,110 @@ import {
 } from "../../model/transactional-id.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { SettledTime } from "./settled-time.ts";
 
 /** Reads and writes the states of transactional ids. */
 export class TransactionalIds {
+  /** Number of ids that this node has forgotten before their time, because there were too many. */
+  evicted = 0;
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   /** Its weight is the number by which the unapplied entries change the number of ids. */
   readonly #pending: Pending<{ readonly state: IdState | undefined }>;
-  /** When the last search for idle ids began, by the log's clock and by the monotonic one. */
-  #searched: { readonly logMs: number; readonly atMs: number } | undefined;
-  /** The ids that this search has found, and the time since which they were idle. */
-  #idle: string[] = [];
-  #idleSinceMs = 0;
+  readonly #time: SettledTime;
+  /** The entry with the last removals. The next ones wait for it, because only the applied table knows its bytes. */
+  readonly #forgetting: Pending<true>;
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#pending = replica.leadership.pending();
+    this.#forgetting = replica.leadership.pending();
+    this.#time = new SettledTime(replica, tuning);
     this.#tuning = tuning;
-    replica.leadership.onEnd(() => {
-      this.#idle = [];
-    });
   }
 
   /** The space that `set` needs in an entry. */
   static bytesOf(id: string, state: IdState): number {
-    return commandBytesOf(id) + encodeIdState(state).length;
+    return commandBytesOf(id) + encodeIdState(state, true).length;
   }
 
-  /** Number of applied ids. */
-  get size(): number {
-    return this.#applied().length;
+  get #isLogged(): boolean {
+    return this.#replica.state.featureLevel >= FEATURE.loggedTransactions;
   }
 
-  /** Whether no further id may be added. */
+  /** Nodes below the feature level keep an object for each id. */
+  get #idsMax(): number {
+    const { transactionalIdsMax, stagedIdsMax } = this.#tuning;
+    return this.#isLogged ? transactionalIdsMax : Math.min(transactionalIdsMax, stagedIdsMax);
+  }
+
+  /** Whether new ids come faster than old ones go, and must wait. */
   get isFull(): boolean {
-    return this.size + this.#pending.weight >= this.#tuning.transactionalIdsMax;
+    const { ids } = this.#replica.state;
+    const isMany =
+      ids.size + this.#pending.weight >= this.#idsMax + this.#tuning.forgottenPerTickMax;
+    return isMany || ids.storedBytes > 1.1 * this.#tuning.transactionalIdsBytesMax;
   }
 
   get(id: string): IdState | undefined {
     const pending = this.#pending.get(id);
     if (pending !== undefined) return pending.state;
-    const value = this.#replica.state.keyed.get(placeOfId(id));
+    const value = this.#replica.state.ids.get(encodeText(id));
     return value && decodeIdState(value);
   }
 
   /** Adds the state of an id, with the time of the entry, to the log entry being built, which must have space for it. */
   set(id: string, given: IdState): void {
     const { batcher, writes } = this.#replica;
-    const state = { ...given, timeMs: batcher.timestampMs };
-    const value = encodeIdState(state);
+    const value = encodeIdState({ ...given, timeMs: batcher.timestampMs }, this.#isLogged);
     batcher.addCommand((writer) =>
       putCommand(writer, { kind: "keyedSet", ...placeOfId(id), value }),
     );
-    this.#pending.set(id, { state }, writes.openIndex, this.get(id) === undefined ? 1 : 0);
+    const weight = this.get(id) === undefined ? 1 : 0;
+    this.#pending.set(id, { state: decodeIdState(value) }, writes.openIndex, weight);
     writes.wantSubmit();
   }
 
-  /** Forgets some idle ids. */
+  /** Like `set`, in any entry. */
+  write(id: string, state: IdState): void {
+    this.#replica.batcher.open(TransactionalIds.bytesOf(id, state));
+    this.set(id, state);
+  }
+
+  /** Forgets some of the ids that are idle or too many. */
   tick(): void {
-    const { batcher, gate, writes } = this.#replica;
-    if (gate.refusal !== undefined) return;
-    this.#search();
-    for (const id of this.#idle.splice(-this.#tuning.forgottenPerTickMax)) {
-      if ((this.get(id)?.timeMs ?? Infinity) > this.#idleSinceMs) continue;
-      batcher.open(commandBytesOf(id));
-      batcher.addCommand((writer) =>
-        putCommand(writer, { kind: "keyedRemoved", ...placeOfId(id) }),
-      );
-      this.#pending.set(id, { state: undefined }, writes.openIndex, -1);
-      writes.wantSubmit();
+    const { state, gate } = this.#replica;
+    const { ids } = state;
+    if (ids.size === 0 || gate.refusal !== undefined || this.#forgetting.size > 0) return;
+    const { forgottenPerTickMax, transactionalIdIdleMsMax, transactionalIdsBytesMax } =
+      this.#tuning;
+    const idleMs = this.#time.now() - transactionalIdIdleMsMax;
+    let surplus = ids.size + this.#pending.weight - this.#idsMax;
+    let surplusBytes = ids.storedBytes - transactionalIdsBytesMax;
+    let left = forgottenPerTickMax;
+    for (const { key, value } of ids.all("oldest")) {
+      const isIdle = idTimeOf(value) <= idleMs;
+      if (left === 0 || !(isIdle || surplus > 0 || surplusBytes > 0)) return;
+      const id = decodeText(key);
+      const { phase, transaction } = decodeIdState(value);
+      // A transaction that was lost with a leader's memory stays open until its producer returns.
+      const isOpen = transaction > 0 || (phase === "open" && !isIdle);
+      if (isOpen || this.#pending.get(id) !== undefined) continue;
+      this.#forget(id);
+      this.evicted += isIdle ? 0 : 1;
+      surplus -= 1;
+      surplusBytes -= key.length + value.length;
+      left -= 1;
     }
   }
 
-  /** Judges by the log's time at the search before. A clock that is set forward would otherwise make busy ids idle. */
-  #search(): void {
-    const { clock, writes } = this.#replica;
-    const { producerGraceMs, transactionalIdIdleMsMax, transactionalIdIdleMsMin } = this.#tuning;
-    const [earlier, atMs] = [this.#searched, clock.monotonicMs()];
-    if (earlier !== undefined && atMs - earlier.atMs < producerGraceMs) return;
-    const all = this.#applied();
-    this.#searched = { logMs: all.length === 0 ? 0 : writes.entryMs, atMs };
-    const isCrowded = 2 * all.length > this.#tuning.transactionalIdsMax;
-    this.#idleSinceMs =
-      (earlier?.logMs ?? 0) - (isCrowded ? transactionalIdIdleMsMin : transactionalIdIdleMsMax);
-    this.#idle = all
-      .filter(({ value }) => idTimeOf(value) <= this.#idleSinceMs)
-      .map(({ key }) => decodeText(key));
-  }
-
-  #applied() {
-    return this.#replica.state.keyed.all(KEYED_TABLE.transactionState, KEYED_NO_TOPIC);
+  #forget(id: string): void {
+    const { batcher, writes } = this.#replica;
+    batcher.open(commandBytesOf(id));
+    batcher.addCommand((writer) => putCommand(writer, { kind: "keyedRemoved", ...placeOfId(id) }));
+    this.#pending.set(id, { state: undefined }, writes.openIndex, -1);
+    this.#forgetting.set("", true, writes.openIndex);
+    writes.wantSubmit();
   }
 }
 

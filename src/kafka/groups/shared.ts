@@ -6,8 +6,16 @@ import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 
-/** Kafka's number for an error of the coordinator, or for none. */
-export const codeOfGroup = (error: TransactionError | undefined): number => CODE[error ?? "none"];
+/**
+ * Kafka's number for an error of the coordinator, or for none.
+ * @param knowsFenced Whether the request's version has an error of its own for a fenced producer.
+ */
+export function codeOfGroup(error: TransactionError | undefined, knowsFenced = false): number {
+  if (error === "connectionTooOld") return CODE.coordinatorLoading;
+  return error === "producerFenced" && !knowsFenced
+    ? CODE.invalidProducerEpoch
+    : CODE[error ?? "none"];
+}
 
 /** Returns a function that tells whether the client's token covers a topic. Undefined stands for all topics. */
 export const coversOf =

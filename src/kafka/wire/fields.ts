@@ -6,7 +6,7 @@
 // A field that a version lacks is decoded as its default. A field that a handler leaves out is encoded as its default.
 
 import { Malformed, type WireReader } from "./reader.ts";
-import { textBytes, type WireWriter } from "./writer.ts";
+import { textBytes, WireWriter } from "./writer.ts";
 
 /** The version of a message. Flexible versions have varints as lengths, and tagged fields after each structure. */
 export interface Form {
@@ -217,6 +217,37 @@ export function struct<M extends Members>(members: M): Field<Struct<M>> {
       return compiled({ ...writes, fallback }, `(writer, value) => { ${steps.join("")} }`);
     },
   };
+}
+
+/** A structure of a reply with tagged fields, which are numbered from 0 in their order. Only those that a handler gives are sent. */
+export function withTags<T, M extends Members>(
+  plain: Field<T>,
+  tags: M,
+): Field<T & Partial<Struct<M>>> {
+  const encoder = (form: Form): Encode<Readonly<Record<string, unknown>>> => {
+    const write = plain.encoder(form) as Encode<unknown>;
+    if (!form.isFlexible) return write;
+    const all = Object.entries(tags).map(([name, field], tag) => ({
+      name,
+      tag,
+      put: field.encoder(form),
+    }));
+    return (writer, value) => {
+      write(writer, value);
+      const given = all.filter(({ name }) => value[name] !== undefined);
+      // The plain structure ends with its count of tags, which is 0.
+      writer.length -= 1;
+      writer.varint(given.length);
+      for (const { name, tag, put } of given) {
+        const content = new WireWriter(64);
+        put(content, value[name]);
+        writer.varint(tag);
+        writer.varint(content.length);
+        writer.raw(content.written());
+      }
+    };
+  };
+  return { ...plain, encoder } as unknown as Field<T & Partial<Struct<M>>>;
 }
 
 /** A list of structures. */

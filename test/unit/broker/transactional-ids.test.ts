@@ -2,11 +2,32 @@
 
 import { expect, test } from "bun:test";
 import { NO_NOTE } from "../../../src/model/group-commands.ts";
-import { decodeIdState, encodeIdState } from "../../../src/model/transactional-id.ts";
+import {
+  decodeIdState,
+  encodeIdState,
+  NOBODY,
+  placeOfId,
+} from "../../../src/model/transactional-id.ts";
+import { IdTable } from "../../../src/topics/id-table.ts";
+import { TOPICS_TUNING } from "../../../src/topics/tuning.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 const HOUR_MS = 3_600_000;
 const GRACE_MS = 600_000;
+const NEW = { scope: "", producerId: -1, epoch: -1, connectedMs: Infinity, isVersionTwo: false };
+
+const STATE = {
+  timeMs: 2 ** 41,
+  producerId: 2 ** 53 - 1,
+  epoch: 32_766,
+  timeoutMs: 900_000,
+  phase: "open",
+  replaced: NOBODY,
+  scope: "shop.*",
+  transaction: 2 ** 40,
+  committed: { producerId: 5, epoch: 3 },
+  isStrict: true,
+} as const;
 
 function start(options: SimNodeOptions = {}): SimNode {
   const node = SimNode.ready(simDisk(), options);
@@ -16,9 +37,7 @@ function start(options: SimNodeOptions = {}): SimNode {
 
 /** Asks for all ids before the first is applied. Resolves with the epoch or the error of each. */
 async function init(node: SimNode, ...ids: string[]): Promise<(number | string)[]> {
-  const asked = ids.map((id) =>
-    node.broker.kafkaTransactions.init({ id, scope: "", producerId: -1, epoch: -1 }, 1000, 7),
-  );
+  const asked = ids.map((id) => node.broker.kafkaTransactions.init({ ...NEW, id }, 600_000, 7));
   node.rest();
   return (await Promise.all(asked)).map((given) => (given.ok ? given.value.epoch : given.error));
 }
@@ -42,11 +61,38 @@ test("an id survives a restart, and is forgotten a week and a grace period after
   expect(await init(node, "idle", "büsy")).toEqual([0, 2]);
 });
 
-test("ids beyond the limit are refused, until others have been idle for an hour", async () => {
-  const node = start({ tuning: { broker: { transactionalIdsMax: 2 } } });
-  expect(await init(node, "a", "a", "b", "c", "b")).toEqual([0, 1, 0, "policyViolation", 1]);
-  expect(pass(node, HOUR_MS, GRACE_MS)).toBe(0);
-  expect(await init(node, "c")).toEqual([0]);
+test("beyond the limit the oldest ids go, also after a restart, but none that is open", async () => {
+  const options = {
+    tuning: { broker: { transactionalIdsMax: 4 } },
+    limits: { segmentBytes: 1 << 16, mergeDeltasMax: 0 },
+  };
+  let node = start(options);
+  for (const id of ["open", "d", "c", "b"]) {
+    await init(node, id);
+    if (id === "open")
+      node.wait(node.broker.kafkaTransactions.open({ ...NEW, id, producerId: 7, epoch: 0 }));
+  }
+  for (let i = 0; i < 10; i++) node.produce(1, "x".repeat(20_000));
+  node.rest();
+  node = node.restarted(options);
+
+  await init(node, "a", "z");
+
+  const ids = node.broker.transactionViews.recent().map(({ id }) => id);
+  expect(ids).toEqual(["open", "z", "a", "b"]);
+  expect(node.broker.kafkaTransactions.counts().evictedIds).toBe(2);
+});
+
+test("an id takes less than 200 bytes", () => {
+  const table = new IdTable(TOPICS_TUNING);
+  const value = encodeIdState(STATE, true);
+  const count = 2 ** 17 - 1;
+  for (let i = 0; i < count; i++) {
+    const id = `orders-to-invoices-sink-${i % 32}-${1e6 + i}`;
+    table.apply({ kind: "keyedSet", ...placeOfId(id), value });
+  }
+  expect(table.size).toBe(count);
+  expect(table.memoryBytes / count).toBeLessThan(200);
 });
 
 test("the last epoch is followed by a new producer id", async () => {
@@ -55,33 +101,29 @@ test("the last epoch is followed by a new producer id", async () => {
   expect(epochs.slice(-2)).toEqual([2 ** 15 - 2, 0]);
 });
 
-test("the state of an id is decoded as it was encoded", () => {
-  const state = {
-    timeMs: 2 ** 41,
-    producerId: 2 ** 53 - 1,
-    epoch: 32_766,
-    timeoutMs: 900_000,
-    phase: "aborted",
-    replaced: { producerId: -1, epoch: 0 },
-    scope: "shop.*",
-  } as const;
-  expect(decodeIdState(encodeIdState(state))).toEqual(state);
+test("the state of an id is decoded as it was encoded, in both forms", () => {
+  expect(decodeIdState(encodeIdState(STATE, true))).toEqual(STATE);
+  const short = { ...STATE, transaction: 0, committed: NOBODY, isStrict: false };
+  expect(decodeIdState(encodeIdState(STATE, false))).toEqual(short);
 });
 
-test("a position in a deleted topic is not committed to a new topic of that name", () => {
-  const node = start();
-  const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
-  const sender = { id: "a", scope: "", producerId: 7, epoch: 0 };
-  const caller = { group: "g", generation: -1, memberId: "", instanceId: undefined };
-  const position = { topic: "t", partition: 0, nextOffset: 5, ...NO_NOTE };
-  node.wait(transactions.init({ ...sender, producerId: -1 }, 60_000, 7));
-  node.wait(transactions.open(sender));
-  expect(node.wait(transactions.stagePositions(sender, caller, [position])).ok).toBe(true);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
-  node.topic("t");
+test.each([3, 4])(
+  "at level %d, a position in a deleted topic is not committed to a new topic of that name",
+  (featureLevelMax) => {
+    const node = start({ featureLevelMax });
+    const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
+    const sender = { ...NEW, id: "a", producerId: 7, epoch: 0 };
+    const caller = { group: "g", generation: -1, memberId: "", instanceId: undefined };
+    const position = { topic: "t", partition: 0, nextOffset: 5, ...NO_NOTE };
+    node.wait(transactions.init({ ...sender, producerId: -1 }, 60_000, 7));
+    node.wait(transactions.open(sender));
+    expect(node.wait(transactions.addPositions(sender, caller, [position])).ok).toBe(true);
+    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+    node.topic("t");
 
-  const ended = node.wait(transactions.end(sender, true));
+    const ended = node.wait(transactions.end(sender, true, 8));
 
-  expect(kafkaGroups.positions("g")).toEqual([]);
-  expect(ended).toEqual({ ok: false, error: "unknownProducerId" });
-});
+    expect(kafkaGroups.positions("g")).toEqual([]);
+    expect(ended.ok).toBe(featureLevelMax === 4);
+  },
+);

@@ -1,0 +1,239 @@
+// Writes Kafka's transactions into the log. A batch gets its offsets at once, with a range that hides them, and the end of a
+// transaction is one entry. The leader's memory adds nothing that a client relies on: a new leader rebuilds it from the log.
+
+import { encodeText } from "../../lib/bytes.ts";
+import { partitionKey } from "../../log/mod.ts";
+import { putCommand } from "../../model/command-codec.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import type { KeyedCommand } from "../../model/keyed-commands.ts";
+import type { EncodedBatch } from "../../model/produce.ts";
+import {
+  logTagOf,
+  numberTaken,
+  type PendingPosition,
+  positionRemoved,
+  positionSet,
+  rangeSet,
+  type TransactionHead,
+  type TransactionRange,
+  transactionRemoved,
+  transactionSet,
+} from "../../model/transaction-commands.ts";
+import { type IdState, NOBODY } from "../../model/transactional-id.ts";
+import type { Pending, Replica, Term } from "../../replica/mod.ts";
+import { nameOfPlace } from "../../topics/mod.ts";
+import { GroupCommits } from "../groups/group-commits.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { TransactionalIds } from "./transactional-ids.ts";
+
+/** The space that a command of `transaction-commands.ts` needs in an entry, besides an id, a group or metadata. */
+export const COMMAND_RESERVED_BYTES = 64;
+/** Approximate memory of the objects of a transaction or a position, in the state and at the leader. */
+const OVERHEAD_BYTES = 1024;
+
+interface Parts {
+  readonly replica: Replica;
+  readonly commits: GroupCommits;
+  readonly ids: TransactionalIds;
+}
+
+/** An open transaction as the leader sees it, with its unapplied changes. */
+export interface Running {
+  readonly head: TransactionHead;
+  /** When it times out, by the monotonic clock. */
+  readonly deadlineMs: number;
+  /** A request to end it must come on a connection that was opened at this time or later. */
+  connectedMs: number;
+  /** By group and partition. */
+  readonly positions: Map<string, PendingPosition>;
+  /** The space that its positions need in the entry that ends it. */
+  positionBytes: number;
+  /** By partition key: the lowest sequence number that this leader has seen of it, also in a batch that it refused. */
+  readonly lowest: Map<number, number>;
+}
+
+const nameOf = (position: PendingPosition): string => `${nameOfPlace(position)} ${position.group}`;
+
+const bytesOf = ({ group, metadata }: PendingPosition): number => {
+  const name = encodeText(group);
+  return GroupCommits.bytesOf(name) + metadata.length + COMMAND_RESERVED_BYTES + name.length;
+};
+
+const memoryOf = ({ positions, positionBytes }: Running): number =>
+  (1 + positions.size) * OVERHEAD_BYTES + 2 * positionBytes;
+
+/** The open transactions in the log, by transactional id. */
+export class LoggedTransactions {
+  /** Approximate memory of the open transactions, without their ranges. */
+  memoryBytes = 0;
+  readonly #parts: Parts;
+  readonly #tuning: BrokerTuning;
+  readonly #running = new Map<string, Running>();
+  /** The term for which `#running` was loaded. */
+  #term: Term | undefined;
+  #lastNumber = 0;
+  /** The newest unapplied range of each partition. Its weight counts new ranges. */
+  readonly #ranges: Pending<TransactionRange>;
+
+  constructor(parts: Parts, tuning: BrokerTuning) {
+    this.#parts = parts;
+    this.#tuning = tuning;
+    this.#ranges = parts.replica.leadership.pending();
+  }
+
+  /** The open transactions. None if this node does not lead. */
+  get running(): ReadonlyMap<string, Running> {
+    const term = this.#parts.replica.leadership.term();
+    if (term.isOver || term !== this.#term) {
+      this.#running.clear();
+      this.memoryBytes = 0;
+      this.#term = term;
+      if (!term.isOver) this.#load();
+    }
+    return this.#running;
+  }
+
+  /** Takes over the transactions of earlier leaders. Their producers may have spent most of their time looking for this one. */
+  #load(): void {
+    const { clock, state, writes } = this.#parts.replica;
+    const nowMs = clock.monotonicMs();
+    this.#lastNumber = state.transactions.lastNumber;
+    for (const { head, groups } of state.transactions.open()) {
+      const timeoutMs = this.#parts.ids.get(head.id)?.timeoutMs ?? 0;
+      const leftMs = Math.min(timeoutMs, head.startMs + timeoutMs - writes.entryMs);
+      const graceMs = Math.max(leftMs, this.#tuning.transactionGraceMs);
+      const running = this.#begin(head, this.isRestored(head) ? nowMs : nowMs + graceMs, nowMs);
+      for (const positions of groups.values())
+        for (const position of positions.values()) this.#hold(running, position);
+    }
+  }
+
+  /** Whether a transaction began in the log from whose backup this one was restored. */
+  isRestored({ logTag }: TransactionHead): boolean {
+    return logTag !== logTagOf(this.#parts.replica.self.clusterId);
+  }
+
+  #begin(head: TransactionHead, deadlineMs: number, connectedMs: number): Running {
+    const positions = new Map<string, PendingPosition>();
+    const running = {
+      head,
+      deadlineMs,
+      connectedMs,
+      positions,
+      positionBytes: 0,
+      lowest: new Map(),
+    };
+    this.#running.set(head.id, running);
+    this.memoryBytes += memoryOf(running);
+    return running;
+  }
+
+  #hold(running: Running, position: PendingPosition): void {
+    const earlier = running.positions.get(nameOf(position));
+    this.memoryBytes -= memoryOf(running);
+    running.positions.set(nameOf(position), position);
+    running.positionBytes += bytesOf(position) - (earlier === undefined ? 0 : bytesOf(earlier));
+    this.memoryBytes += memoryOf(running);
+  }
+
+  /** Opens a transaction; undefined if the open ones take all their memory. */
+  open(id: string, state: IdState): Running | undefined {
+    const { replica, ids } = this.#parts;
+    const { batcher, clock, self } = replica;
+    if (this.running.size > 0 && this.memoryBytes >= this.#tuning.stagedBytesMax) return undefined;
+    const number = ++this.#lastNumber;
+    batcher.open(2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES));
+    const logTag = logTagOf(self.clusterId);
+    const head = { number, id, startMs: batcher.timestampMs, logTag, isCommitted: false };
+    this.#add(numberTaken(number));
+    this.#add(transactionSet(head));
+    ids.set(id, { ...state, phase: "open", transaction: number, replaced: NOBODY });
+    return this.#begin(head, clock.monotonicMs() + state.timeoutMs, Number.NEGATIVE_INFINITY);
+  }
+
+  /** Why a transaction may not write another batch. Aborted ranges stay until their records are deleted or packed. */
+  get rangeRefusal(): Refusal | undefined {
+    const max = this.#tuning.transactionRangesMax;
+    if (this.#parts.replica.state.transactions.rangeCount + this.#ranges.weight < max)
+      return undefined;
+    const message = `Open and aborted transactions have ${max} ranges of offsets, which is the limit. Retention and delete-before free those of aborted ones`;
+    return refuse("limit_exceeded", message, { limit: "transaction_ranges", max });
+  }
+
+  /** Adds the range of a batch to the entry that has its records, which must have `COMMAND_RESERVED_BYTES` of space. */
+  addRange(batch: EncodedBatch, firstOffset: number): void {
+    const { state, writes } = this.#parts.replica;
+    const { topicId, partition, count, transaction: number } = batch;
+    const name = nameOfPlace(batch);
+    const last = this.#ranges.get(name) ?? state.byId(topicId)?.ranges.get(partition)?.last;
+    const isJoined = last?.number === number && last.next === firstOffset;
+    const range = { first: isJoined ? last.first : firstOffset, next: firstOffset + count, number };
+    this.#add(rangeSet(batch, range));
+    this.#ranges.set(name, range, writes.openIndex, isJoined ? 0 : 1);
+  }
+
+  /** Notes a batch's sequence number. Returns the lowest that was noted in its partition before; undefined for the first. */
+  noteSequence(
+    running: Running,
+    { topicId, partition, sequence }: Pick<EncodedBatch, "topicId" | "partition" | "sequence">,
+  ): number | undefined {
+    const key = partitionKey(topicId, partition);
+    const lowest = running.lowest.get(key);
+    running.lowest.set(key, Math.min(sequence, lowest ?? sequence));
+    return lowest;
+  }
+
+  /** Adds checked positions to a transaction. Returns false, and adds none, if its end would not fit one entry or they lack memory. */
+  addPositions(running: Running, positions: readonly PendingPosition[]): boolean {
+    const { batcher, gate, writes } = this.#parts.replica;
+    const sumOf = (some: readonly PendingPosition[]): number =>
+      some.reduce((sum, position) => sum + bytesOf(position), 0);
+    const bytes = sumOf(positions);
+    const replaced = new Set(positions.flatMap((one) => running.positions.get(nameOf(one)) ?? []));
+    const grownBytes = bytes - sumOf([...replaced]);
+    const endBytes = running.positionBytes + grownBytes + this.#tuning.transactionalIdBytesMax * 2;
+    if (gate.sizeRefusal(Math.max(bytes, endBytes) + OVERHEAD_BYTES) !== undefined) return false;
+    if (grownBytes > 0 && this.memoryBytes >= this.#tuning.stagedBytesMax) return false;
+    if (bytes === 0) return true;
+    batcher.open(bytes);
+    for (const position of positions) {
+      this.#add(positionSet(running.head.number, position));
+      this.#hold(running, position);
+    }
+    writes.wantSubmit();
+    return true;
+  }
+
+  /** Ends a transaction, and writes `next` as the state of its id. This checks no limit: nothing may make a commit fail. */
+  end(running: Running, isCommit: boolean, next: IdState): void {
+    const { replica, ids } = this.#parts;
+    const { head, positions, positionBytes } = running;
+    replica.batcher.open(
+      positionBytes + 2 * TransactionalIds.bytesOf(head.id, next) + COMMAND_RESERVED_BYTES,
+    );
+    for (const position of positions.values()) {
+      if (isCommit) this.#position(position);
+      this.#add(positionRemoved(head.number, position));
+    }
+    this.#add(
+      isCommit ? transactionSet({ ...head, isCommitted: true }) : transactionRemoved(head.number),
+    );
+    ids.set(head.id, next);
+    this.#running.delete(head.id);
+    this.memoryBytes -= memoryOf(running);
+  }
+
+  #position(position: PendingPosition): void {
+    const { replica, commits } = this.#parts;
+    const { topicId, partition, nextOffset } = position;
+    const isQueue = replica.state.queues.byName(topicId, position.group) !== undefined;
+    if (replica.state.byId(topicId)?.isBeingDeleted !== false || isQueue) return;
+    const group = encodeText(position.group);
+    if (nextOffset < 0) commits.remove(topicId, partition, group);
+    else commits.position(topicId, partition, group, nextOffset - 1, position);
+  }
+
+  #add(command: KeyedCommand): void {
+    this.#parts.replica.batcher.addCommand((writer) => putCommand(writer, command));
+  }
+}

@@ -1,0 +1,48 @@
+// What the listener and the coordinator of Kafka's transactions say to each other.
+
+import type { Result } from "../../lib/result.ts";
+import type { ProducerEpoch } from "../../model/transactional-id.ts";
+import type { GroupError } from "../groups/classic-protocol.ts";
+
+/** Why a request of a transaction fails, by the name of Kafka's error. */
+export type TransactionError =
+  | GroupError
+  | "invalidRequest"
+  | "outOfOrderSequence"
+  | "producerFenced"
+  | "invalidTransactionState"
+  | "invalidProducerIdMapping"
+  | "invalidTransactionTimeout"
+  | "transactionalIdAuthorizationFailed"
+  | "transactionalIdNotFound"
+  /** The transaction waited in the memory of an earlier leader. */
+  | "unknownProducerId"
+  /** No error of Kafka's: the request may be a late copy, so the listener closes its connection. A healthy client repeats it. */
+  | "connectionTooOld";
+
+/** The sender of a request. */
+export interface Transactor extends ProducerEpoch {
+  readonly id: string;
+  /** The topics of its token; empty for all topics. */
+  readonly scope: string;
+  /** When its connection was opened, by the monotonic clock. */
+  readonly connectedMs: number;
+  /** Whether the request is of `transaction.version` 2: a write opens the transaction, and its end raises the epoch. */
+  readonly isVersionTwo: boolean;
+}
+
+/** The coordinator's decision on a request. */
+export type Decision<T = undefined> = Result<T, TransactionError>;
+
+/** The ways in which a transaction ends. Only one that waits in the leader's memory is `refused` or ends by `leader_changed`. */
+export type Endings = Record<
+  | "committed"
+  | "aborted"
+  | "fenced"
+  | "timed_out"
+  | "aborted_by_operator"
+  | "restored"
+  | "refused"
+  | "leader_changed",
+  number
+>;

@@ -1,0 +1,227 @@
+// The requests with which tools and stream processors look at producers and transactions, and abort one that hangs.
+
+import type { TransactionView } from "../../broker/mod.ts";
+import { api, type Call, mayUse } from "../api.ts";
+import { CODE } from "../codes.ts";
+import { inTime } from "../groups/shared.ts";
+import { topicWith } from "../topics.ts";
+import { errorOf } from "../transactions.ts";
+import {
+  bool,
+  int16,
+  int32,
+  int64,
+  list,
+  listOf,
+  nullable,
+  since,
+  string,
+  struct,
+  withDefault,
+} from "../wire/fields.ts";
+
+const STATE_OF = {
+  none: "Empty",
+  open: "Ongoing",
+  committed: "CompleteCommit",
+  aborted: "CompleteAbort",
+} as const;
+/** Kafka's other states last while it writes markers. An end is one entry here, so no transaction is ever in them. */
+const KNOWN_STATES: ReadonlySet<string> = new Set([
+  ...Object.values(STATE_OF),
+  ...["PrepareCommit", "PrepareAbort", "PrepareEpochFence", "Dead"],
+]);
+
+const PARTITIONS = listOf({ name: string, partitions: list(int32) });
+
+/** A token sees the ids that it could take. */
+const maySee = ({ grant }: Call, { scope }: TransactionView): boolean =>
+  grant.allows("read") && (grant.isUnscoped || grant.scopeName === scope);
+
+/** Whether this node leads, and has applied all that was committed before the call. */
+async function leads(call: Call): Promise<boolean> {
+  if (call.broker.leaderGate() !== undefined) return false;
+  const confirmed = await call.broker.readBarrier(call.serving.config.writeTimeoutMs);
+  return confirmed.ok && call.broker.leaderGate() === undefined;
+}
+
+/** Lists the producers of partitions. */
+export const DESCRIBE_PRODUCERS = api({
+  name: "DescribeProducers",
+  key: 61,
+  versions: [0, 0],
+  flexibleFrom: 0,
+  request: struct({ topics: PARTITIONS }),
+  reply: struct({
+    throttleMs: int32,
+    topics: listOf({
+      name: string,
+      partitions: listOf({
+        partition: int32,
+        error: int16,
+        message: nullable(string),
+        producers: listOf({
+          producerId: int64,
+          epoch: int32,
+          lastSequence: int32,
+          lastMs: int64,
+          coordinatorEpoch: int32,
+          openOffset: int64,
+        }),
+      }),
+    }),
+  }),
+  async handle(request, call) {
+    const isLeading = await leads(call);
+    const { broker } = call;
+    const asked = new Map<string, Set<number>>();
+    for (const { name, partitions } of request.topics)
+      asked.set(name, new Set([...(asked.get(name) ?? []), ...partitions]));
+    const topics = Array.from(asked, ([name, partitions]) => {
+      const isAllowed = mayUse(call, "read", name);
+      const topicId = isAllowed && isLeading ? broker.topic(name)?.id : undefined;
+      const all = topicId === undefined ? [] : broker.transactionViews.producers(topicId);
+      const byPartition = Map.groupBy(all, ({ partition }) => partition);
+      const faultOf = (partition: number): number => {
+        if (!isAllowed) return CODE.topicAuthorizationFailed;
+        if (!isLeading) return CODE.notLeader;
+        return topicWith(broker, name, partition) ? CODE.none : CODE.unknownTopicOrPartition;
+      };
+      const describe = (partition: number) => ({
+        partition,
+        error: faultOf(partition),
+        producers: byPartition.get(partition),
+      });
+      return { name, partitions: Array.from(partitions, describe) };
+    });
+    return { topics };
+  },
+});
+
+/** Describes transactional ids. */
+export const DESCRIBE_TRANSACTIONS = api({
+  name: "DescribeTransactions",
+  key: 65,
+  versions: [0, 0],
+  flexibleFrom: 0,
+  request: struct({ ids: list(string) }),
+  reply: struct({
+    throttleMs: int32,
+    transactions: listOf({
+      error: int16,
+      id: string,
+      state: string,
+      timeoutMs: int32,
+      startMs: int64,
+      producerId: int64,
+      epoch: int16,
+      topics: PARTITIONS,
+    }),
+  }),
+  async handle(request, call) {
+    const isLeading = await leads(call);
+    const describe = (id: string) => {
+      if (!isLeading) return { id, error: CODE.notCoordinator };
+      const view = call.broker.transactionViews.get(id);
+      if (view === undefined) return { id, error: CODE.transactionalIdNotFound };
+      if (!maySee(call, view)) return { id, error: CODE.transactionalIdAuthorizationFailed };
+      const topics = Array.from(
+        Map.groupBy(view.partitions, ({ topic }) => topic),
+        ([name, written]) => ({ name, partitions: written.map(({ partition }) => partition) }),
+      );
+      return { ...view, state: STATE_OF[view.phase], topics };
+    };
+    return { transactions: Array.from(new Set(request.ids), describe) };
+  },
+});
+
+/** Lists transactional ids. Clients ask every node, and only the leader coordinates any. */
+export const LIST_TRANSACTIONS = api({
+  name: "ListTransactions",
+  key: 66,
+  versions: [0, 1],
+  flexibleFrom: 0,
+  request: struct({
+    states: list(string),
+    producerIds: list(int64),
+    durationMs: since(1, withDefault(-1, int64)),
+  }),
+  reply: struct({
+    throttleMs: int32,
+    error: int16,
+    unknownStates: list(string),
+    transactions: listOf({ id: string, producerId: int64, state: string }),
+  }),
+  async handle(request, call) {
+    const unknownStates = request.states.filter((state) => !KNOWN_STATES.has(state));
+    const { hasLeader } = call.broker.status();
+    // An empty list from every node would tell a stream processor that it has nothing to abort.
+    if (hasLeader && call.broker.leaderGate()?.code === "redirect_to_leader")
+      return { unknownStates };
+    if (!(await leads(call))) return { error: CODE.coordinatorLoading };
+    const [states, producerIds] = [new Set(request.states), new Set(request.producerIds)];
+    const { transactionViews: views } = call.broker;
+    const beforeMs = call.broker.now() - request.durationMs;
+    const transactions = views
+      .recent()
+      .filter(
+        (view) =>
+          maySee(call, view) &&
+          (states.size === 0 || states.has(STATE_OF[view.phase])) &&
+          (producerIds.size === 0 || producerIds.has(view.producerId)) &&
+          (request.durationMs < 0 || (view.startMs >= 0 && view.startMs < beforeMs)),
+      )
+      .map(({ id, producerId, phase }) => ({ id, producerId, state: STATE_OF[phase] }));
+    return { unknownStates, transactions };
+  },
+});
+
+/** Aborts a producer's whole transaction, whichever of its partitions the request names. */
+export const WRITE_TXN_MARKERS = api({
+  name: "WriteTxnMarkers",
+  key: 27,
+  versions: [0, 1],
+  flexibleFrom: 1,
+  request: struct({
+    markers: listOf({
+      producerId: int64,
+      epoch: int16,
+      isCommit: bool,
+      topics: PARTITIONS,
+      coordinatorEpoch: int32,
+    }),
+  }),
+  reply: struct({
+    markers: listOf({
+      producerId: int64,
+      topics: listOf({ name: string, partitions: listOf({ partition: int32, error: int16 }) }),
+    }),
+  }),
+  async handle(request, call) {
+    const isAllowed = call.grant.allows("full");
+    const isLeading = isAllowed && (await leads(call));
+    const views = isLeading ? call.broker.transactionViews.open() : [];
+    const open = new Map(views.map((view) => [view.producerId, view]));
+    const abort = async (marker: (typeof request.markers)[number]): Promise<number> => {
+      const view = open.get(marker.producerId);
+      if (!isAllowed || (view && !maySee(call, view))) return CODE.clusterAuthorizationFailed;
+      if (!isLeading) return CODE.notLeader;
+      if (marker.isCommit) return CODE.invalidRequest;
+      // The request may be a repetition.
+      if (view === undefined) return CODE.none;
+      const aborted = await inTime(call, call.broker.kafkaTransactions.abort(view.id, marker));
+      const error = errorOf(aborted);
+      const isElsewhere = error === CODE.notCoordinator || error === CODE.coordinatorLoading;
+      return isElsewhere ? CODE.notLeader : error;
+    };
+    const markers = request.markers.map(async (marker) => {
+      const error = await abort(marker);
+      const topics = marker.topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map((partition) => ({ partition, error })),
+      }));
+      return { producerId: marker.producerId, topics };
+    });
+    return { markers: await Promise.all(markers) };
+  },
+});

@@ -1,0 +1,168 @@
+// The keyed values of Kafka's transactions in the log. They need `FEATURE.loggedTransactions`. Keys are big-endian, so that
+// state files have them in order. A range whose transaction has no value is aborted: lost state hides records.
+//
+//   transaction        key: number u64            value: start ms u64 | log id 8 | is committed u16 | id as UTF-8
+//                      no key                     value: the highest number so far, u64
+//   transactionRange   key: first offset u64      value: next offset u64 | number u64
+//   positionPending    key: number u64 | group    value: next offset + 1 u64 | leader epoch i32 | metadata
+
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import type { GroupNote } from "./group-commands.ts";
+import {
+  KEYED_NO_TOPIC,
+  KEYED_TABLE,
+  type KeyedCommand,
+  type KeyedPlace,
+  NO_KEY,
+} from "./keyed-commands.ts";
+
+/** A partition by the id of its topic. */
+export type PartitionPlace = Pick<KeyedPlace, "topicId" | "partition">;
+
+/** A transaction that is open, or committed and still has ranges. */
+export interface TransactionHead {
+  /** Never used again, because that would bring aborted records back. */
+  readonly number: number;
+  readonly id: string;
+  readonly startMs: number;
+  /** `logTagOf` the log in which it began. A restored log may lack its later batches. */
+  readonly logTag: string;
+  readonly isCommitted: boolean;
+}
+
+/** Offsets that one transaction has written. */
+export interface TransactionRange {
+  readonly first: number;
+  readonly next: number;
+  readonly number: number;
+}
+
+/** Where a group continues if a transaction commits. */
+export interface PendingPosition extends PartitionPlace, GroupNote {
+  readonly group: string;
+  /** Negative: the group has no position then. */
+  readonly nextOffset: number;
+}
+
+const TWO_32 = 2 ** 32;
+const NUMBER_BYTES = 8;
+const ID_AT = 18;
+
+function keyOf(number: number, rest: Uint8Array = NO_KEY): Uint8Array {
+  const key = new Uint8Array(NUMBER_BYTES + rest.length);
+  const view = viewOf(key);
+  view.setUint32(0, Math.floor(number / TWO_32));
+  view.setUint32(4, number % TWO_32);
+  key.set(rest, NUMBER_BYTES);
+  return key;
+}
+
+/** The number or offset at the start of a key. */
+export function numberIn(key: Uint8Array): number {
+  const view = viewOf(key);
+  return view.getUint32(0) * TWO_32 + view.getUint32(4);
+}
+
+const commandOf = (place: KeyedPlace, value: Uint8Array | undefined): KeyedCommand =>
+  value === undefined ? { kind: "keyedRemoved", ...place } : { kind: "keyedSet", ...place, value };
+
+const transactionPlace = (key: Uint8Array): KeyedPlace => ({
+  table: KEYED_TABLE.transaction,
+  topicId: KEYED_NO_TOPIC,
+  partition: 0,
+  key,
+});
+
+/** The part of a cluster id that a transaction stores. */
+export const logTagOf = (clusterId: string): string => clusterId.slice(0, 16);
+
+/** The command that states the highest number of a transaction. */
+export const numberTaken = (number: number): KeyedCommand =>
+  commandOf(transactionPlace(NO_KEY), new ByteWriter(8).u64(number).written());
+
+/** The command that opens or commits a transaction. */
+export const transactionSet = (head: TransactionHead): KeyedCommand =>
+  commandOf(
+    transactionPlace(keyOf(head.number)),
+    new ByteWriter(ID_AT)
+      .u64(head.startMs)
+      .raw(Uint8Array.fromHex(head.logTag))
+      .u16(Number(head.isCommitted))
+      .raw(encodeText(head.id))
+      .written(),
+  );
+
+/** The command that aborts an open transaction, or forgets a committed one that has no ranges left. */
+export const transactionRemoved = (number: number): KeyedCommand =>
+  commandOf(transactionPlace(keyOf(number)), undefined);
+
+/** Decodes the command of `transactionSet`. */
+export const decodeTransaction = (key: Uint8Array, value: Uint8Array): TransactionHead => ({
+  number: numberIn(key),
+  id: decodeText(value.subarray(ID_AT)),
+  startMs: getU64(viewOf(value), 0),
+  logTag: value.subarray(8, 16).toHex(),
+  isCommitted: value[16] === 1,
+});
+
+const rangePlace = ({ topicId, partition }: PartitionPlace, first: number): KeyedPlace => ({
+  table: KEYED_TABLE.transactionRange,
+  topicId,
+  partition,
+  key: keyOf(first),
+});
+
+/** The command that adds a range, or makes one longer. */
+export const rangeSet = (place: PartitionPlace, range: TransactionRange): KeyedCommand =>
+  commandOf(
+    rangePlace(place, range.first),
+    new ByteWriter(16).u64(range.next).u64(range.number).written(),
+  );
+
+/** The command that removes a range. Its records are ordinary ones from then on. */
+export const rangeRemoved = (place: PartitionPlace, first: number): KeyedCommand =>
+  commandOf(rangePlace(place, first), undefined);
+
+/** Decodes the command of `rangeSet`. */
+export function decodeRange(key: Uint8Array, value: Uint8Array): TransactionRange {
+  const view = viewOf(value);
+  return { first: numberIn(key), next: getU64(view, 0), number: getU64(view, 8) };
+}
+
+const positionPlace = (number: number, position: PendingPosition): KeyedPlace => ({
+  table: KEYED_TABLE.positionPending,
+  topicId: position.topicId,
+  partition: position.partition,
+  key: keyOf(number, encodeText(position.group)),
+});
+
+/** The command that adds a position to a transaction. */
+export const positionSet = (number: number, position: PendingPosition): KeyedCommand =>
+  commandOf(
+    positionPlace(number, position),
+    new ByteWriter(12)
+      .u64(Math.min(Math.max(-1, position.nextOffset) + 1, Number.MAX_SAFE_INTEGER))
+      .u32(position.leaderEpoch >>> 0)
+      .raw(position.metadata)
+      .written(),
+  );
+
+/** The command that takes a position from a transaction that ends. */
+export const positionRemoved = (number: number, position: PendingPosition): KeyedCommand =>
+  commandOf(positionPlace(number, position), undefined);
+
+/** The group in the key of a pending position. */
+export const groupIn = (key: Uint8Array): string => decodeText(key.subarray(NUMBER_BYTES));
+
+/** Decodes the command of `positionSet`. */
+export function decodePosition(place: KeyedPlace, value: Uint8Array): PendingPosition {
+  const view = viewOf(value);
+  return {
+    topicId: place.topicId,
+    partition: place.partition,
+    group: groupIn(place.key),
+    nextOffset: getU64(view, 0) - 1,
+    leaderEpoch: view.getInt32(8, true),
+    metadata: new Uint8Array(value.subarray(12)),
+  };
+}

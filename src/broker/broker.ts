@@ -11,6 +11,7 @@ import type { Refusal } from "../model/errors.ts";
 import type { KvWrite } from "../model/kv.ts";
 import type { EncodedBatch, ProduceRequest } from "../model/produce.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
+import type { MemberView } from "../model/vitals.ts";
 import { type Members, type Replica, topicRecordsKey } from "../replica/mod.ts";
 import {
   NO_RULE,
@@ -335,6 +336,11 @@ export class Broker {
   /** Sets the address of this node's Kafka listener. `kafkaBrokers` lists it once the leader has written it. */
   advertise(address: KafkaAddress): void {
     this.#numbers.advertise(address);
+  }
+
+  /** Takes the condition of the members, which `kafkaBrokers` shows. */
+  noteMembers(views: readonly MemberView[]): void {
+    this.#numbers.views = views;
   }
 
   kafkaBrokers(): KafkaBrokers {

@@ -133,6 +133,10 @@ export class Survey {
     };
   }
 
+  get leaderId(): string | undefined {
+    return this.broker.replica.raft.leaderId;
+  }
+
   /** The condition of this node. */
   get own() {
     const { log, healing, raft, isLeading, writes } = this.broker.replica;

@@ -48,6 +48,7 @@ export const WAITING_BROKER = {
   isBacklogged: false,
   featureLevel: 0,
   advertise: nothing,
+  noteMembers: nothing,
   wantedTopics: { create: nothing, told: nothing },
   kafkaBrokers: () => ({ brokers: [], leaderId: -1 }),
   writeKey: refusal,

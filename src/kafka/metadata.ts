@@ -1,6 +1,6 @@
 // Metadata and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
 
-import type { TopicView } from "../broker/mod.ts";
+import type { KafkaBrokers, TopicView } from "../broker/mod.ts";
 import { isName } from "../topics/mod.ts";
 import { api, type ConnectionCall, mayUse } from "./api.ts";
 import { CODE, codeOf } from "./codes.ts";
@@ -113,6 +113,12 @@ async function createMissing(
   return errors;
 }
 
+/** Clients ask every listed broker for its groups, and wait for one that is down. */
+function liveBrokers({ broker }: ConnectionCall): KafkaBrokers {
+  const { brokers, leaderId } = broker.kafkaBrokers();
+  return { brokers: brokers.filter(({ state }) => state !== "down"), leaderId };
+}
+
 function topicsOf(
   call: ConnectionCall,
   request: Request,
@@ -121,13 +127,15 @@ function topicsOf(
   const { broker, grant, version } = call;
   const { brokers, leaderId } = broker.kafkaBrokers();
   const replicas = brokers.map(({ id }) => id);
+  const inSync = brokers.flatMap(({ id, state }) => (state === "inSync" ? id : []));
+  const offline = brokers.flatMap(({ id, state }) => (state === "down" ? id : []));
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
   // All topics share these, so that a reply with many partitions takes no objects of its own.
   const partitions: NonNullable<TopicReply["partitions"]>[number][] = [];
   const bits = request.wantsTopicOperations ? permitted(call, ON_TOPICS) : undefined;
   const shown = (topic: TopicView): TopicReply => {
     for (let index = partitions.length; index < topic.partitions; index++)
-      partitions.push({ error, index, leaderId, replicas, inSync: replicas });
+      partitions.push({ error, index, leaderId, replicas, inSync, offline });
     const id = version >= 10 ? topicIdOf(broker, topic.id) : undefined;
     return {
       name: topic.name,
@@ -179,7 +187,7 @@ export const METADATA = api({
     const notCreated = isCurrent
       ? await createMissing(call, request)
       : new Map(request.topics?.map(({ name }) => [name ?? "", CODE.leaderNotAvailable]));
-    const { brokers, leaderId } = call.broker.kafkaBrokers();
+    const { brokers, leaderId } = liveBrokers(call);
     return {
       brokers,
       clusterId: call.broker.logId,
@@ -208,7 +216,7 @@ export const DESCRIBE_CLUSTER = api({
     operations,
   }),
   handle: ({ wantsOperations }, call: ConnectionCall) => {
-    const { brokers, leaderId } = call.broker.kafkaBrokers();
+    const { brokers, leaderId } = liveBrokers(call);
     const bits = wantsOperations ? permitted(call, ON_CLUSTER) : undefined;
     return { clusterId: call.broker.logId, controllerId: leaderId, brokers, operations: bits };
   },

@@ -74,6 +74,7 @@ export class Monitor {
     const isNew = this.#rounds?.tick(nowMs, hasLeader) === true;
     if (survey !== undefined && (isNew || nowMs - this.#reportedMs >= REPORT_MS_MAX))
       this.#report(survey, wallMs);
+    broker?.noteMembers(this.#view?.members ?? []);
     const step = Math.floor(wallMs / HISTORY_STEP_MS);
     if (step !== this.#step) this.#addPoint(step * HISTORY_STEP_MS);
     this.#step = step;
@@ -81,10 +82,14 @@ export class Monitor {
 
   /** The figures of the cluster; undefined while the node has no log. */
   get cluster(): (ClusterView & { readonly readsPerSecond: number }) | undefined {
-    const broker = this.#survey?.broker;
-    const view = this.#fresh(broker?.membership().leaderId ?? "")?.cluster ?? this.#ownView;
+    const view = this.#view;
     const reads = this.#allFresh().reduce((sum, { readsPerSecond }) => sum + readsPerSecond, 0);
-    return broker && view && { ...view, readsPerSecond: rounded(reads) };
+    return view && { ...view, readsPerSecond: rounded(reads) };
+  }
+
+  get #view(): ClusterView | undefined {
+    const survey = this.#survey;
+    return survey && (this.#fresh(survey.leaderId ?? "")?.cluster ?? this.#ownView);
   }
 
   /** All problems, critical ones first. */

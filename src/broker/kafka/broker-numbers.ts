@@ -5,6 +5,7 @@ import { ByteWriter, decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
 import type { KafkaAddress } from "../../model/cluster.ts";
 import { FEATURE } from "../../model/features.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedCommand } from "../../model/keyed-commands.ts";
+import type { MemberView } from "../../model/vitals.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
@@ -13,6 +14,8 @@ export interface KafkaBroker extends KafkaAddress {
   /** The broker number, from 1. */
   readonly id: number;
   readonly nodeId: string;
+  /** `behind`: it runs, but lacks entries that were committed some seconds ago. */
+  readonly state: "inSync" | "behind" | "down";
 }
 
 /** The members that have a listener, by rising number, and the number of the leader; -1 if it is unknown or has no listener. */
@@ -22,15 +25,20 @@ export interface KafkaBrokers {
 }
 
 /** A row of the table `brokerAdvertised`. A restored backup has another cluster id: its addresses are those of the original. */
-interface Advertised extends KafkaBroker {
+interface Advertised extends Omit<KafkaBroker, "state"> {
   readonly clusterId: string;
 }
+
+/** A node that runs sends each other node a report within this time. */
+const HEARD_MS = 2000;
 
 /** The address of a node that no longer has a listener. */
 const WITHDRAWN: KafkaAddress = { host: "", port: 0 };
 
 /** The broker numbers and Kafka addresses of the cluster, on one node. */
 export class BrokerNumbers {
+  /** The members as the leader last saw them. */
+  views: readonly MemberView[] = [];
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   #own: KafkaAddress | undefined;
@@ -61,9 +69,24 @@ export class BrokerNumbers {
   list(): KafkaBrokers {
     const brokers = this.#advertised()
       .filter((row) => this.#isMember(row.nodeId) && this.#addressOf(row).host !== "")
-      .map(({ id, nodeId, host, port }) => ({ id, nodeId, host, port }));
+      .map(({ id, nodeId, host, port }) => ({
+        id,
+        nodeId,
+        host,
+        port,
+        state: this.#stateOf(nodeId),
+      }));
     const leader = brokers.find(({ nodeId }) => nodeId === this.#replica.raft.leaderId);
     return { brokers, leaderId: leader?.id ?? -1 };
+  }
+
+  #stateOf(nodeId: string): KafkaBroker["state"] {
+    const { raft, self, time } = this.#replica;
+    const { state } = this.views.find((view) => view.nodeId === nodeId) ?? {};
+    if (nodeId === raft.leaderId || (state !== "down" && state !== "behind")) return "inSync";
+    // The view is a moment old, and a node that has just come back must be found at once.
+    const isHeard = nodeId === self.nodeId || time.silentMs(nodeId) < HEARD_MS;
+    return state === "down" && !isHeard ? "down" : "behind";
   }
 
   /** Takes the address that a node has told this one. Only the leader acts on it. */

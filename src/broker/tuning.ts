@@ -89,6 +89,8 @@ export interface BrokerTuning {
   /** Milliseconds for which a group is remembered after its last member, and the most such groups. */
   readonly emptyGroupMs: number;
   readonly emptyGroupsMax: number;
+  /** Number of such groups whose positions one scan looks for in all topics. A group with positions is remembered for longer. */
+  readonly emptyGroupsPerScan: number;
   /** Maximum bytes of memory for the metadata of all committed offsets. */
   readonly groupNotesBytesMax: number;
 
@@ -209,6 +211,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   firstRebalanceMs: 3000,
   emptyGroupMs: 600_000,
   emptyGroupsMax: 10_000,
+  emptyGroupsPerScan: 16,
   groupNotesBytesMax: 64 << 20,
   queuesMax: 1000,
   queueMessagesMax: 2_000_000,

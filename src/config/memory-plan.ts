@@ -19,6 +19,8 @@ const TRANSACTION_BYTES = 320 * MIB;
 /** The table of compaction by key, with its header. */
 const KEY_MAP_BYTES = 16 * MIB;
 const GROUP_BYTES = 200;
+/** The subscriptions and assignments of Kafka's members (64 MiB), at the leader and in the state, with their rows. */
+const MEMBER_BYTES = 144 * MIB;
 /** An idempotency key as long as a UUID, with its outcome and its part of the hash table. */
 const IDEMPOTENCY_KEY_BYTES = 128;
 
@@ -47,7 +49,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
   limitBytes: config.memoryBytes,
   shares: {
     ...settableShares(config),
-    groups: GROUPS_MAX * GROUP_BYTES,
+    groups: GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
     queues: QUEUE_BYTES,
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,

@@ -34,6 +34,8 @@ export const FEATURE = {
   listPieces: 4,
   /** Feature: the records of Kafka's transactions get their offsets when they are produced (`transaction-commands.ts`). */
   loggedTransactions: 4,
+  /** Feature: the members of groups are stored, so that they outlast their leader (`group-rows.ts`). */
+  storedGroups: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -33,6 +33,8 @@ export const KEYED_TABLE = {
   transactionRange: 12,
   /** The position of a group that a transaction will commit. */
   positionPending: 13,
+  /** The head of a group that has or had members, or a row of one of them (`group-rows.ts`). */
+  groupRow: 14,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -53,6 +53,7 @@ export class Leadership {
   readonly #leader: Leader;
   readonly #pendings: Pending<unknown>[] = [];
   readonly #listeners: (() => void)[] = [];
+  readonly #beginners: (() => void)[] = [];
   #term: Term;
 
   constructor(leader: Leader) {
@@ -73,6 +74,12 @@ export class Leadership {
     return pending;
   }
 
+  /** Calls `listener` whenever a term begins, before its first request; at once if one has begun. It must not write. */
+  onBegin(listener: () => void): void {
+    this.#beginners.push(listener);
+    if (!this.#term.isOver) listener();
+  }
+
   /** Calls `listener` whenever this node has lost the lead, after the pending maps are cleared. */
   onEnd(listener: () => void): void {
     this.#listeners.push(listener);
@@ -81,6 +88,7 @@ export class Leadership {
   /** This node leads, and has applied the first entry of its term. */
   begin(): void {
     this.#term = new Term(this.#leader);
+    for (const listener of this.#beginners) listener();
   }
 
   /** This node stops, or closes its log. Its writes in flight may still be applied. */

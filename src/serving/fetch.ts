@@ -81,7 +81,8 @@ export const offsetRemoved = (offset: number, firstOffset: number): Refusal =>
 
 /**
  * Waits for the records that a request wants. Returns no promise when it need not wait.
- * @param answer Called in the turn in which the offsets were found; with undefined when the topic does not exist.
+ * @param answer Called in the turn in which the offsets were found, or for a member once they are confirmed; with
+ *   undefined when the topic does not exist.
  */
 export function fetchRecords<T>(
   services: ServingParts,
@@ -168,7 +169,6 @@ function lookAt<T>(
   offsets: readonly number[],
   share?: Share,
 ): Answer<T> {
-  const { broker } = services;
   const { request } = poll;
   const parts: PagePart[] = [];
   let available = 0;
@@ -185,11 +185,27 @@ function lookAt<T>(
   const wanted = { topicId: topic.id, offsets };
   const waiting = waitForMore(services, poll, topic, wanted, parts, available);
   if (waiting !== undefined) return waiting;
-  if (poll.joined !== undefined) broker.groupMembers.answered(poll.joined.seat);
-  const answer = poll.answer({ topic, parts, share });
+  const answer = answerOf(services, poll, { topic, parts, share });
   if (!(answer instanceof Promise)) return answer;
   // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
   return outcomeOf(answer).then((page) => (page.ok ? page.value : look(services, poll, wanted)));
+}
+
+/** Builds the page. That of a member first waits for the leader's confirmation, because a later leader accepts its commit. */
+function answerOf<T>(
+  { broker, deadlines }: ServingParts,
+  poll: Poll<T>,
+  fetched: Fetched,
+): Answer<T> {
+  const { joined } = poll;
+  if (joined === undefined) return poll.answer(fetched);
+  const answer = (): Answer<T> => {
+    broker.groupMembers.answered(joined.seat);
+    return poll.answer(fetched);
+  };
+  const confirmed = broker.groupMembers.confirm(joined.joining);
+  if (confirmed === undefined) return answer();
+  return deadlines.bound(confirmed).then((outcome) => (outcome.ok ? answer() : outcome));
 }
 
 /** The offset at which a consume request starts in each partition; negative: the partition's first readable offset. */

@@ -46,6 +46,8 @@ export class TopicsState {
   readonly queues: QueueTable;
   readonly keys: KeyWindow;
   readonly keyed = new KeyedValues();
+  /** The members of groups, which only a new leader reads. */
+  readonly groupRows = new KeyedValues();
   readonly packs = new PackTable(this.keyed);
   readonly producers = new ProducerTable();
   readonly transactions = new TransactionTable();
@@ -348,6 +350,7 @@ export class TopicsState {
     if (topic === undefined && command.topicId !== KEYED_NO_TOPIC) return undefined;
     const { table } = command;
     if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
+    if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
     if (table === KEYED_TABLE.transactionRange)
       return void (topic && this.transactions.applyRange(command, topic));
     this.keyed.apply(command);
@@ -409,6 +412,7 @@ export class TopicsState {
     this.groups.forget(topicId);
     this.queues.forgetTopic(topicId);
     this.keyed.forgetTopic(topicId);
+    this.groupRows.forgetTopic(topicId);
     this.packs.changed(topicId);
     this.producers.forgetTopic(topicId);
     this.transactions.forgetTopic(topic);

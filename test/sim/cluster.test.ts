@@ -41,6 +41,9 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   tombstones_early: 12,
   bucket_evicted_before_commit: 5,
   bucket_writer_reused: 4,
+  kafka_members_forgotten: 1,
+  http_members_forgotten: 1,
+  assignment_before_commit: 1,
   block_per_key: 107,
   members_hold_nothing: 59,
   deletion_credited_again: 19,
@@ -83,12 +86,14 @@ describe("simulations of several nodes", () => {
     live(seed, FLAGS[text.split(" ")[0] ?? ""] ?? ["--plain", "--noqueues", "--noproducers"]),
   );
 
-  test("reach redrives with and without the original record, keys that are stuck, commits of members, and repeated batches", () => {
-    const reached = { held: 0, copied: 0, gathered: 0, pages: 0, repeated: 0 };
+  test("reach redrives with and without the original record, keys that are stuck, commits of members, members that outlast their leader, and repeated batches", () => {
+    const reached = { held: 0, copied: 0, gathered: 0, pages: 0, repeated: 0, kafka: 0, http: 0 };
     for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
       const world = new ClusterWorld(seed, { isPlain: true });
       world.run();
       reached.repeated += world.producers.counts.repeated;
+      reached.kafka += world.clients.consumers.steady.wentOn.kafka;
+      reached.http += world.clients.consumers.steady.wentOn.http;
       reached.pages += world.clients.consumers.committed.length;
       for (const kind of ["held", "copied", "gathered"] as const)
         reached[kind] += world.ledger.queues.counts[kind];

@@ -122,6 +122,7 @@ const BROKER: Choices<BrokerTuning> = {
   firstRebalanceMs: [],
   emptyGroupMs: [],
   emptyGroupsMax: [],
+  emptyGroupsPerScan: [],
   groupNotesBytesMax: [],
   queuesMax: [],
   queueMessagesMax: [5, 50],

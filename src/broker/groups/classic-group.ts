@@ -7,8 +7,11 @@
 // Invariant: assignments are given out only for the newest generation, which begins once every member of the one before has
 // joined again or has been given its time to do so.
 
+import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { fail, succeed } from "../../lib/result.ts";
+import { GROUP_KIND } from "../../model/group-rows.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { type Candidate, type Profile, profileOf, rowOf } from "./classic-member.ts";
 import type {
   Answer,
   Caller,
@@ -16,13 +19,12 @@ import type {
   GroupState,
   Identity,
   Joined,
-  JoinRequest,
   MemberView,
   Protocol,
   Synced,
   SyncRequest,
 } from "./classic-protocol.ts";
-import { CONSUMER_TYPE, subscribedTopics } from "./consumer-protocol.ts";
+import type { GroupImage, LoadedGroup } from "./group-store.ts";
 
 /** The limits of Kafka groups. */
 export type ClassicTuning = Pick<
@@ -34,6 +36,7 @@ export type ClassicTuning = Pick<
   | "sessionScanMs"
   | "emptyGroupMs"
   | "emptyGroupsMax"
+  | "emptyGroupsPerScan"
 >;
 
 /** What all groups hold and have done together. Each group adds its share. */
@@ -44,15 +47,10 @@ export interface Totals {
   rebalances: number;
 }
 
-/** A request to join, with what was read from its subscriptions. */
-export interface Candidate extends JoinRequest {
-  /** Undefined: a consumer whose subscription cannot be read, which may be to any topic. */
-  readonly topics: ReadonlySet<string> | undefined;
-  /** The memory that it takes as a member, without its assignment. */
-  readonly bytes: number;
-}
-
-interface Member extends Candidate {
+interface Member extends Profile {
+  readonly memberId: string;
+  /** Whether it has been in no generation yet. It holds nothing then, and is not stored. */
+  isNew: boolean;
   assignment: Uint8Array;
   deadlineMs: number;
   /** Set while it waits for an answer, during which its session does not end. */
@@ -61,32 +59,21 @@ interface Member extends Candidate {
 }
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
-/** Memory of the objects of a member, and of each of its protocols and topics. */
-const MEMBER_FIXED_BYTES = 512;
-const ITEM_FIXED_BYTES = 96;
 
-/** Reads the subscriptions of a request to join. */
-export function candidateOf(request: JoinRequest): Candidate {
-  const { protocolType, protocols, instanceId = "" } = request;
-  const lists =
-    protocolType === CONSUMER_TYPE
-      ? protocols.map(({ metadata }) => subscribedTopics(metadata))
-      : [];
-  const topics = lists.includes(undefined)
-    ? undefined
-    : new Set(lists.flatMap((list) => list ?? []));
-  const texts = [request.group, request.freshId, request.clientId, instanceId, protocolType];
-  let bytes = MEMBER_FIXED_BYTES + 2 * texts.reduce((sum, { length }) => sum + length, 0);
-  for (const { name, metadata } of protocols)
-    bytes += ITEM_FIXED_BYTES + name.length + metadata.length;
-  for (const topic of topics ?? []) bytes += ITEM_FIXED_BYTES + topic.length;
-  return { ...request, topics, bytes };
+/** What the log stores of a group besides its members, as JSON. */
+interface Head {
+  readonly generation: number;
+  readonly isStable: boolean;
+  readonly protocolType: string;
+  readonly protocol: string;
+  readonly leaderId: string;
 }
 
 /** The members of one group and their generation. */
 export class ClassicGroup {
   readonly #tuning: ClassicTuning;
   readonly #totals: Totals;
+  readonly #changed: () => void;
   readonly #members = new Map<string, Member>();
   readonly #instances = new Map<string, Member>();
   /** Ids that were given out, each with the time until which it may join. */
@@ -103,9 +90,43 @@ export class ClassicGroup {
   /** When the present round of a rebalance stops waiting. */
   #roundEndMs = 0;
 
-  constructor(tuning: ClassicTuning, totals: Totals) {
+  /** @param changed Called whenever `image` may change. */
+  constructor(tuning: ClassicTuning, totals: Totals, changed: () => void) {
     this.#tuning = tuning;
     this.#totals = totals;
+    this.#changed = changed;
+  }
+
+  /** What a later leader needs to go on with the group. Undefined: it has had no generation. */
+  image(): GroupImage | undefined {
+    if (this.#generation === 0) return undefined;
+    const head: Head = {
+      generation: this.#generation,
+      isStable: this.#state === "Stable",
+      protocolType: this.#protocolType,
+      protocol: this.#protocol,
+      leaderId: this.#leaderId,
+    };
+    const members = [...this.#members.values()]
+      .filter(({ isNew }) => !isNew)
+      .map(({ memberId, row, assignment }) => ({ id: memberId, state: row, assignment }));
+    return { kind: GROUP_KIND.classic, state: encodeText(JSON.stringify(head)), members };
+  }
+
+  /** Takes over the group of an earlier leader. Each member gets a new session, and an unfinished rebalance begins again. */
+  restore({ group, state, members, isWhole }: LoadedGroup, nowMs: number): void {
+    const head: Head = JSON.parse(decodeText(state));
+    for (const { id, state: row, assignment = NO_BYTES } of members) {
+      const profile = profileOf(row, group, id);
+      this.#add({ ...profile, memberId: id, isNew: false, assignment, ...fresh(profile, nowMs) });
+    }
+    this.#generation = head.generation;
+    this.#protocolType = head.protocolType;
+    if (members.length === 0) return;
+    this.#protocol = head.protocol;
+    this.#leaderId = head.leaderId;
+    if (head.isStable && isWhole) this.#state = "Stable";
+    else this.#prepare(nowMs);
   }
 
   get state(): GroupState {
@@ -206,18 +227,18 @@ export class ClassicGroup {
 
   /** Makes a candidate a member, in the place of its former self. */
   #seat(candidate: Candidate, old: Member | undefined, nowMs: number): Member {
+    const memberId = candidate.memberId || candidate.freshId;
+    const instanceId = old?.instanceId ?? candidate.instanceId;
+    const profile =
+      instanceId === candidate.instanceId
+        ? candidate
+        : profileOf(rowOf({ ...candidate, instanceId }), candidate.group, memberId);
     const member: Member = {
-      ...candidate,
-      memberId: candidate.memberId || candidate.freshId,
-      instanceId: old?.instanceId ?? candidate.instanceId,
-      protocols: candidate.protocols.map(({ name, metadata }) => ({
-        name,
-        metadata: new Uint8Array(metadata),
-      })),
+      ...profile,
+      memberId,
+      isNew: old?.isNew ?? true,
       assignment: old?.assignment ?? NO_BYTES,
-      deadlineMs: nowMs + candidate.sessionMs,
-      joining: undefined,
-      syncing: undefined,
+      ...fresh(profile, nowMs),
     };
     if (old !== undefined) {
       this.#remove(
@@ -226,11 +247,15 @@ export class ClassicGroup {
       );
       if (this.#leaderId === old.memberId) this.#leaderId = member.memberId;
     }
+    this.#protocolType = candidate.protocolType;
+    this.#add(member);
+    return member;
+  }
+
+  #add(member: Member): void {
     this.#members.set(member.memberId, member);
     if (member.instanceId !== undefined) this.#instances.set(member.instanceId, member);
-    this.#protocolType = candidate.protocolType;
     this.#count(member, 1);
-    return member;
   }
 
   /** Whether the present generation goes on although a member has joined again. */
@@ -278,6 +303,7 @@ export class ClassicGroup {
     this.#totals.bytes = bytes;
     this.#totals.rebalances += 1;
     this.#state = "Stable";
+    this.#changed();
     for (const member of this.#members.values()) {
       member.assignment = new Uint8Array(given.get(member.memberId) ?? NO_BYTES);
       this.#handOut(member, nowMs);
@@ -372,6 +398,7 @@ export class ClassicGroup {
   }
 
   #count({ bytes, assignment, topics }: Member, sign: 1 | -1): void {
+    this.#changed();
     this.#totals.members += sign;
     this.#totals.bytes += sign * (bytes + assignment.length);
     for (const topic of topics ?? [undefined]) {
@@ -385,6 +412,7 @@ export class ClassicGroup {
   #prepare(nowMs: number): void {
     if (this.#state === "PreparingRebalance") return;
     this.#state = "PreparingRebalance";
+    this.#changed();
     this.#roundEndMs = nowMs;
     for (const member of this.#members.values()) {
       this.#roundEndMs = Math.max(this.#roundEndMs, nowMs + member.rebalanceMs);
@@ -408,6 +436,7 @@ export class ClassicGroup {
     const leader = present.find(({ memberId }) => memberId === this.#leaderId) ?? present[0];
     if (leader === undefined && this.#members.size > 0) return;
     this.#generation += 1;
+    this.#changed();
     this.#gatherMs = 0;
     this.#state = leader === undefined ? "Empty" : "CompletingRebalance";
     this.#leaderId = leader?.memberId ?? "";
@@ -417,6 +446,7 @@ export class ClassicGroup {
     for (const member of present) {
       member.joining?.(succeed(this.#joined(member)));
       member.joining = undefined;
+      member.isNew = false;
       member.deadlineMs = nowMs + member.sessionMs;
     }
   }
@@ -451,6 +481,13 @@ export class ClassicGroup {
     };
   }
 }
+
+/** A session that begins now. */
+const fresh = ({ sessionMs }: Profile, nowMs: number) => ({
+  deadlineMs: nowMs + sessionMs,
+  joining: undefined,
+  syncing: undefined,
+});
 
 const supports = ({ protocols }: Member, name: string): boolean =>
   protocols.some((protocol) => protocol.name === name);

@@ -1,8 +1,12 @@
 // Shares the partitions of a topic among the members of a group. A pure state machine: calls and ticks in, assignments out.
 // Invariant: a partition has at most one owner, and moves only when that owner holds no page of it: when it asks for the next
-// page, leaves, or has timed out. Members are not in the log, so a new leader starts with none.
+// page, leaves, or has timed out. A new leader restores the members and their partitions from the log.
 
-/** Generations of one term lie in one range of this size, so no generation of an earlier leader is valid. */
+import { decodeText, encodeText } from "../../lib/bytes.ts";
+import { GROUP_KIND, type GroupPlace } from "../../model/group-rows.ts";
+import type { GroupImage, LoadedGroup } from "./group-store.ts";
+
+/** Generations of one term lie in one range of this size, so they exceed those of all earlier leaders. */
 const TERM_GENERATIONS = 1_000_000_000;
 
 /** A consumer that asks for its next page. */
@@ -12,8 +16,8 @@ export interface Joining {
   readonly member: string;
   readonly sessionMs: number;
   /**
-   * The partitions of its last page, perhaps from an earlier leader. If given, it gets no partition that a member of an earlier
-   * leader may still hold.
+   * The partitions of its last page, perhaps from an earlier leader. If given, it gets no partition that may still be held by a
+   * member which an earlier leader has not stored.
    */
   readonly held: readonly number[] | undefined;
 }
@@ -37,8 +41,23 @@ interface Member {
   deadlineMs: number;
   /** The generation since which it holds each of its partitions. */
   readonly since: Map<number, number>;
-  /** Its newest request; undefined once it is no member any more. */
+  /** Its newest request; undefined if this leader has had none, or it is no member any more. */
   seat: Seat | undefined;
+  /** Its stored form; undefined after a change. */
+  row: Uint8Array | undefined;
+}
+
+/** What the log stores of a member, as JSON. */
+interface StoredMember {
+  readonly sessionMs: number;
+  readonly since: readonly (readonly [partition: number, generation: number])[];
+}
+
+/** The last moment at which another leader may have had members that it has not stored. */
+export interface Unstored {
+  readonly atMs: number;
+  /** Later topics did not exist then. */
+  readonly lastTopicId: number;
 }
 
 interface Group {
@@ -62,17 +81,59 @@ const keyOf = (topicId: number, group: string): string => `${topicId} ${group}`;
 export class Coordinator {
   readonly #groups = new Map<string, Group>();
   #generation = 0;
-  #beginMs = 0;
-  #lastOldTopicId = 0;
+  readonly #changed: (place: GroupPlace) => void;
+  #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
   #lookMs = Number.POSITIVE_INFINITY;
   /** Number of members of all groups. */
   size = 0;
 
-  /** Starts a time as the leader. @param lastOldTopicId Later topics are new, so no earlier leader has handed them out. */
-  begin(term: number, nowMs: number, lastOldTopicId: number): void {
+  /** @param changed Called whenever the image of a group may change. */
+  constructor(changed: (place: GroupPlace) => void) {
+    this.#changed = changed;
+  }
+
+  /** Starts a time as the leader. */
+  begin(term: number, unstored: Unstored): void {
     this.#generation = Math.max(this.#generation, term * TERM_GENERATIONS);
-    this.#beginMs = nowMs;
-    this.#lastOldTopicId = lastOldTopicId;
+    this.#unstored = unstored;
+  }
+
+  /** What a later leader needs to go on with a group. Undefined: it has no members. */
+  image({ topicId, group: name }: GroupPlace): GroupImage | undefined {
+    const group = this.#groups.get(keyOf(topicId, name));
+    if (group === undefined) return undefined;
+    const members = Array.from(group.members.values(), (member) => {
+      const stored = (): StoredMember => ({
+        sessionMs: member.sessionMs,
+        since: [...member.since],
+      });
+      member.row ??= encodeText(JSON.stringify(stored()));
+      return { id: member.name, state: member.row };
+    });
+    const state = encodeText(JSON.stringify({ generation: group.generation }));
+    return { kind: GROUP_KIND.http, state, members };
+  }
+
+  /** Takes over the group of an earlier leader. Each member gets a new session, and can commit the page that it has. */
+  restore({ topicId, group: name, state, members }: LoadedGroup, nowMs: number): void {
+    if (members.length === 0) return;
+    const group = this.#addGroup(topicId, name);
+    group.generation = JSON.parse(decodeText(state)).generation;
+    this.#generation = Math.max(this.#generation, group.generation);
+    for (const { id, state: row } of members) {
+      const stored: StoredMember = JSON.parse(decodeText(row));
+      const member = this.#addMember(group, id);
+      member.sessionMs = stored.sessionMs;
+      this.#extend(member, nowMs);
+      for (const [partition, generation] of stored.since) {
+        // A change that is committed in part can leave a partition with two members. The later one has it.
+        const other = group.owners.get(partition);
+        if ((other?.since.get(partition) ?? 0) > generation) continue;
+        other?.since.delete(partition);
+        group.owners.set(partition, member);
+        member.since.set(partition, generation);
+      }
+    }
   }
 
   /** Forgets all members, because this node is no longer the leader. */
@@ -102,6 +163,7 @@ export class Coordinator {
     const member = known ?? this.#addMember(group, memberName);
     const { size } = group.handedIn;
     for (const partition of held ?? []) group.handedIn.add(partition);
+    if (member.sessionMs !== sessionMs) this.#touch(member);
     member.sessionMs = sessionMs;
     member.seat = { member, isCautious: held !== undefined };
     this.#extend(member, nowMs);
@@ -120,8 +182,8 @@ export class Coordinator {
     this.#extend(member, nowMs + waitMs);
     const quota = quotaOf(member, partitions);
     if (since.size > quota) this.#release(member, [...since.keys()].slice(quota));
-    const mayBeHeldMs =
-      group.topicId <= this.#lastOldTopicId ? this.#beginMs + member.sessionMs : 0;
+    const { atMs, lastTopicId } = this.#unstored;
+    const mayBeHeldMs = group.topicId <= lastTopicId ? atMs + member.sessionMs : 0;
     const isHeldBack = seat.isCautious && nowMs < mayBeHeldMs;
     for (let partition = 0; partition < partitions && since.size < quota; partition++) {
       if (group.owners.has(partition)) continue;
@@ -133,6 +195,7 @@ export class Coordinator {
       group.generation = ++this.#generation;
       group.owners.set(partition, member);
       since.set(partition, group.generation);
+      this.#touch(member);
     }
     return shareOf(member);
   }
@@ -213,7 +276,15 @@ export class Coordinator {
   }
 
   #addMember(group: Group, name: string): Member {
-    const member = { name, group, sessionMs: 0, deadlineMs: 0, since: new Map(), seat: undefined };
+    const member = {
+      name,
+      group,
+      sessionMs: 0,
+      deadlineMs: 0,
+      since: new Map(),
+      seat: undefined,
+      row: undefined,
+    };
     group.members.set(name, member);
     this.size += 1;
     return member;
@@ -224,7 +295,14 @@ export class Coordinator {
     this.#lookMs = Math.min(this.#lookMs, member.deadlineMs);
   }
 
-  #release({ group, since }: Member, partitions: readonly number[]): void {
+  #touch(member: Member): void {
+    member.row = undefined;
+    this.#changed({ topicId: member.group.topicId, group: member.group.name });
+  }
+
+  #release(member: Member, partitions: readonly number[]): void {
+    const { group, since } = member;
+    this.#touch(member);
     for (const partition of partitions) {
       since.delete(partition);
       group.owners.delete(partition);

@@ -1,4 +1,4 @@
-// Connects the coordinator to the leader: its term, its clock, its topics and the commits that are under way. A group in a
+// Connects the coordinator to the leader: its term, its clock, its topics and its log. A group in a
 // topic has members that use HTTP or members that use Kafka's protocol, never both: each kind assigns partitions on its own.
 
 import { encodeText } from "../../lib/bytes.ts";
@@ -6,15 +6,18 @@ import type { Result } from "../../lib/result.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { refuse } from "../../model/errors.ts";
+import { GROUP_KIND, type GroupPlace } from "../../model/group-rows.ts";
+import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { ClassicCoordinator } from "./classic-coordinator.ts";
 import { assignedPartitions } from "./consumer-protocol.ts";
-import type { Joining, Seat, Share } from "./coordinator.ts";
-import { Coordinator, shareOf } from "./coordinator.ts";
+import type { Coordinator, Joining, Seat, Share, Unstored } from "./coordinator.ts";
+import { shareOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
+import type { GroupStore } from "./group-store.ts";
 
 /** Who commits: a member, with the generation of the page that it has read. */
 export interface Committer {
@@ -45,8 +48,26 @@ interface ListedMember extends Share {
 /** The members of consumer groups, as listeners use them. */
 export type MemberApi = Pick<
   GroupMembers,
-  "join" | "share" | "answered" | "onChange" | "keep" | "leave" | "list" | "groups" | "size"
+  | "join"
+  | "share"
+  | "confirm"
+  | "answered"
+  | "onChange"
+  | "keep"
+  | "leave"
+  | "list"
+  | "groups"
+  | "size"
 >;
+
+interface Parts {
+  readonly replica: Replica;
+  readonly commits: GroupCommits;
+  readonly rounds: GroupRounds;
+  readonly coordinator: Coordinator;
+  readonly classic: ClassicCoordinator;
+  readonly store: GroupStore;
+}
 
 const reassigned = (member: string, group: string, generation: number): Refusal =>
   refuse(
@@ -60,24 +81,28 @@ export class GroupMembers {
   readonly #commits: GroupCommits;
   readonly #rounds: GroupRounds;
   readonly #tuning: BrokerTuning;
-  readonly #coordinator = new Coordinator();
+  readonly #coordinator: Coordinator;
+  readonly #store: GroupStore;
   readonly #classic: ClassicCoordinator;
   /** The last members that have left for good, the oldest first. */
   readonly #gone = new Set<string>();
-  #hasBegun = false;
+  #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
+  /** Whether this leader has begun below the feature level of stored groups, and has not stored them since. */
+  #isBehind = false;
 
   constructor(
-    replica: Replica,
-    commits: GroupCommits,
-    rounds: GroupRounds,
-    classic: ClassicCoordinator,
+    { replica, commits, rounds, coordinator, classic, store }: Parts,
     tuning: BrokerTuning,
   ) {
+    this.#coordinator = coordinator;
+    this.#store = store;
     this.#replica = replica;
     this.#commits = commits;
     this.#rounds = rounds;
     this.#classic = classic;
     this.#tuning = tuning;
+    this.#noteUnstored();
+    replica.leadership.onBegin(() => this.#begin());
     replica.leadership.onEnd(() => this.#drop());
   }
 
@@ -133,7 +158,7 @@ export class GroupMembers {
 
   /**
    * The partitions from which a request reads now, each with its committed offset or -1. A commit that is under way counts: its
-   * records must not be read again. If it is lost, so is the lead, and no commit of this page passes.
+   * records must not be read again. `confirm` must pass before the member learns any of this.
    * Undefined: the member has left or asked again.
    */
   share(
@@ -153,6 +178,35 @@ export class GroupMembers {
     return { ...share, committed };
   }
 
+  /**
+   * Resolves when the last `share` of a group is certain; undefined if it need not be, because no later leader accepts its page.
+   * A page could otherwise follow a commit that is lost, or come from a deposed leader and repeat committed records.
+   */
+  confirm(place: GroupPlace): Promise<Result<undefined, Refusal>> | undefined {
+    if (!this.#store.isOn) return undefined;
+    const { log, reads, consensus } = this.#replica;
+    // A disk without any space holds entries up, and the page depends only on those with commits of its group.
+    if (log.isOut && !this.#isCommitting(place))
+      return new Promise((resolve) => reads.barrier(consensus.tuning.confirmTimeoutMs, resolve));
+    const term = this.#replica.leadership.term();
+    const confirmed = async () => {
+      const [stored] = await term.after(Promise.all([this.#stored(place), term.settled()]));
+      return stored;
+    };
+    return term.outcomeOf(confirmed());
+  }
+
+  #isCommitting({ topicId, group }: GroupPlace): boolean {
+    const name = encodeText(group);
+    const partitions = this.#replica.state.byId(topicId)?.nextOffset.keys() ?? [];
+    return [...partitions].some((partition) => this.#commits.isUnderWay(topicId, partition, name));
+  }
+
+  #stored(place: GroupPlace): Promise<Result<undefined, Refusal>> {
+    this.catchUp();
+    return this.#store.stored(place);
+  }
+
   answered(seat: Seat): void {
     this.#coordinator.answered(seat, this.#nowMs);
   }
@@ -168,12 +222,19 @@ export class GroupMembers {
     return this.#gate ?? (isKept ? undefined : reassigned(member, group, generation));
   }
 
-  /** Removes a member. False: there was none. @param isFinal A request of it that is still on its way must not join it again. */
-  leave({ topic, group, member }: MemberName, isFinal = false): boolean {
+  /**
+   * Removes a member, and resolves when that is committed. False: there was none.
+   * @param isFinal A request of it that is still on its way must not join it again.
+   */
+  leave({ topic, group, member }: MemberName, isFinal = false): Promise<Result<boolean, Refusal>> {
     if (isFinal) this.#gone.add(`${member} ${group}`);
     const [oldest = ""] = this.#gone;
     if (this.#gone.size > this.#tuning.goneMembersMax) this.#gone.delete(oldest);
-    return this.#coordinator.leave(this.#replica.state.byName(topic)?.id ?? 0, group, member);
+    const topicId = this.#replica.state.byName(topic)?.id ?? 0;
+    const hasLeft = this.#coordinator.leave(topicId, group, member);
+    return this.#stored({ topicId, group }).then((stored) =>
+      stored.ok ? succeed(hasLeft) : stored,
+    );
   }
 
   /** The groups that have members, once for each topic that these name. */
@@ -237,24 +298,43 @@ export class GroupMembers {
   }
 
   tick(): void {
-    const { isLeading, raft, state } = this.#replica;
-    if (!isLeading) return;
-    if (!this.#hasBegun) {
-      const lastTopicId = Array.from(state.topics()).reduce(
-        (last, { id }) => Math.max(last, id),
-        0,
-      );
-      this.#coordinator.begin(raft.term, this.#nowMs, lastTopicId);
-      this.#hasBegun = true;
+    if (this.#replica.isLeading) {
+      this.#coordinator.tick(this.#nowMs);
+      this.#classic.tick(this.#nowMs);
+      this.catchUp();
+    } else this.#noteUnstored();
+    this.#store.tick();
+  }
+
+  #noteUnstored(): void {
+    if (this.#store.isOn) return;
+    this.#unstored = { atMs: this.#nowMs, lastTopicId: this.#replica.state.topicIdMax };
+  }
+
+  /** This node has become the leader: takes over the stored groups. */
+  #begin(): void {
+    this.#noteUnstored();
+    this.#isBehind = !this.#store.isOn;
+    this.#coordinator.begin(this.#replica.raft.term, this.#unstored);
+    for (const loaded of this.#store.load()) {
+      if (loaded.kind === GROUP_KIND.http) this.#coordinator.restore(loaded, this.#nowMs);
+      if (loaded.kind === GROUP_KIND.classic) this.#classic.restore(loaded, this.#nowMs);
     }
-    this.#coordinator.tick(this.#nowMs);
-    this.#classic.tick(this.#nowMs);
+  }
+
+  /** Has all groups stored, if the feature level has just risen. */
+  catchUp(): void {
+    if (!this.#isBehind || !this.#store.isOn) return;
+    this.#isBehind = false;
+    for (const place of this.#coordinator.groups()) this.#store.changed(place);
+    for (const group of this.#classic.names())
+      this.#store.changed({ topicId: KEYED_NO_TOPIC, group });
   }
 
   /** This node is no longer the leader: forgets all members. */
   #drop(): void {
     this.#coordinator.end();
     this.#classic.end();
-    this.#hasBegun = false;
+    this.#store.end();
   }
 }

@@ -4,12 +4,15 @@
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../model/group-commands.ts";
+import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isKafkaGroupName, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { ClassicCoordinator } from "./classic-coordinator.ts";
-import { type ClassicGroup, candidateOf } from "./classic-group.ts";
+import type { ClassicGroup } from "./classic-group.ts";
+import { candidateOf } from "./classic-member.ts";
 import type {
+  Answer,
   Caller,
   GroupError,
   Identity,
@@ -21,6 +24,7 @@ import type {
 import { GroupCommits } from "./group-commits.ts";
 import type { GroupMembers } from "./group-members.ts";
 import type { GroupRounds } from "./group-rounds.ts";
+import { GroupStore } from "./group-store.ts";
 
 /** A partition, by the names that clients know. */
 export interface Place {
@@ -52,6 +56,7 @@ export type KafkaGroupApi = Pick<
   | "sync"
   | "heartbeat"
   | "leave"
+  | "stored"
   | "group"
   | "names"
   | "commit"
@@ -78,6 +83,7 @@ interface Parts {
   readonly rounds: GroupRounds;
   readonly members: GroupMembers;
   readonly classic: ClassicCoordinator;
+  readonly store: GroupStore;
   /** Maximum number of changes that may wait for their log entry. */
   readonly waitingMax: number;
 }
@@ -137,6 +143,7 @@ export class KafkaGroups {
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
     if (bytes > memberBytesMax) return refused("messageTooLarge");
     const candidate = candidateOf(request);
+    if (candidate.row.length > GroupStore.valueBytesMax(replica)) return refused("messageTooLarge");
     const names = [...(candidate.topics ?? [undefined]), ...(classic.group(group)?.topics() ?? [])];
     if (!names.every(covers)) return refused("groupAuthorizationFailed");
     const topics = candidate.topics
@@ -145,7 +152,30 @@ export class KafkaGroups {
     if (topics.some((topic) => this.#isOtherKind(topic, group)))
       return refused("inconsistentGroupProtocol");
     const hasRoom = members.size < this.#tuning.membersMax;
-    return new Promise((resolve) => classic.join(candidate, hasRoom, this.#nowMs, resolve));
+    return this.#onceStored(group, (answer) =>
+      classic.join(candidate, hasRoom, this.#nowMs, answer),
+    );
+  }
+
+  /** Holds a successful answer back until the group is committed, so that no member knows more than the next leader. */
+  #onceStored<T>(name: string, ask: (answer: Answer<T>) => void): Outcome<T> {
+    const term = this.#parts.replica.leadership.term();
+    const task = async () => {
+      const answer = await term.after(new Promise<Result<T, GroupError>>(ask));
+      const stored = answer.ok ? await term.after(this.stored(name)) : answer;
+      return succeed(stored.ok ? answer : stored);
+    };
+    const outcome = term.outcomeOf(task());
+    return outcome.then((ended) => (ended.ok ? ended.value : fail("notCoordinator")));
+  }
+
+  /** Resolves once the members of a group are committed as they are now. */
+  stored(group: string): Outcome<undefined> {
+    const { members, store } = this.#parts;
+    members.catchUp();
+    return store
+      .stored({ topicId: KEYED_NO_TOPIC, group })
+      .then((stored) => (stored.ok ? stored : fail("notCoordinator")));
   }
 
   /** Whether the group of this name in a topic is a work queue, or has members that use HTTP. */
@@ -161,7 +191,7 @@ export class KafkaGroups {
     const gate = this.#gate(request.group);
     const group = this.#parts.classic.group(request.group);
     if (gate !== undefined || group === undefined) return refused(gate ?? "unknownMemberId");
-    return new Promise((resolve) => group.sync(request, this.#nowMs, resolve));
+    return this.#onceStored(request.group, (answer) => group.sync(request, this.#nowMs, answer));
   }
 
   heartbeat(caller: Caller): GroupError | undefined {
@@ -284,8 +314,9 @@ export class KafkaGroups {
     if (this.#hasMembers(name) || plan.errors.includes("groupSubscribedToTopic"))
       return refused("nonEmptyGroup");
     return this.#write(plan).then((deleted) => {
-      if (deleted.ok) classic.forget(name);
-      return deleted.ok ? succeed(undefined) : deleted;
+      if (!deleted.ok) return deleted;
+      classic.forget(name);
+      return this.stored(name);
     });
   }
 

@@ -100,13 +100,14 @@ export const memberRoutes = (services: HttpServices): readonly Route[] => [
         : services.broker.groupMembers.keep(path.value, generation);
     return refusal === undefined ? succeed(jsonReply({ ok: true })) : fail(refusal);
   }),
-  guarded(services, LEAVE, ({ params, request }) => {
+  guarded(services, LEAVE, async ({ params, request }) => {
     const path = checkWithGroup(services, params, (values) => checkPath(MemberPath, values));
     if (!path.ok) return path;
     const query = checkQuery(LeaveMemberQuery, request.url);
     if (!query.ok) return query;
-    const left = services.broker.groupMembers.leave(path.value, query.value.final);
-    return succeed(jsonReply({ ok: true, left }));
+    const { broker, deadlines } = services;
+    const left = await deadlines.bound(broker.groupMembers.leave(path.value, query.value.final));
+    return left.ok ? succeed(jsonReply({ ok: true, left: left.value })) : left;
   }),
 ];
 

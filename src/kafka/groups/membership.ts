@@ -17,7 +17,7 @@ import {
   until,
   withDefault,
 } from "../wire/fields.ts";
-import { callerOf, codeOfGroup, coversMembers, coversOf, gateOf } from "./shared.ts";
+import { callerOf, codeOfGroup, coversMembers, coversOf, gateOf, inTime } from "./shared.ts";
 
 const KEY_OF_GROUP = 0;
 const KEY_OF_TRANSACTION = 1;
@@ -212,7 +212,7 @@ export const LEAVE_GROUP = api({
     error: int16,
     members: since(3, listOf({ memberId: string, instanceId: nullable(string), error: int16 })),
   }),
-  handle({ group, memberId, members }, call) {
+  async handle({ group, memberId, members }, call) {
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
     // Instance ids are no secret, unlike member ids.
@@ -222,9 +222,13 @@ export const LEAVE_GROUP = api({
       codeOfGroup(
         call.broker.kafkaGroups.leave(group, { memberId: id, instanceId: instanceId ?? undefined }),
       );
-    if (call.version < 3) return { error: leave(memberId, null) };
-    return {
-      members: members.map((one) => ({ ...one, error: leave(one.memberId, one.instanceId) })),
-    };
+    const reply =
+      call.version < 3
+        ? { error: leave(memberId, null) }
+        : {
+            members: members.map((one) => ({ ...one, error: leave(one.memberId, one.instanceId) })),
+          };
+    const stored = await inTime(call, call.broker.kafkaGroups.stored(group));
+    return stored.ok ? reply : { error: codeOfGroup(stored.error) };
   },
 });

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { ClassicCoordinator } from "../../../src/broker/groups/classic-coordinator.ts";
-import { candidateOf } from "../../../src/broker/groups/classic-group.ts";
+import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
 import type {
   Answer,
   Caller,
@@ -44,9 +44,12 @@ class Client {
 }
 
 class World {
-  readonly coordinator = new ClassicCoordinator({ ...BROKER_TUNING, emptyGroupMs: Infinity });
+  readonly coordinator = new ClassicCoordinator(
+    { ...BROKER_TUNING, emptyGroupMs: Infinity },
+    { changed: () => undefined, hasPositions: () => true },
+  );
   readonly clients = Array.from({ length: CLIENTS }, (_, number) => new Client(number));
-  /** The protocol of each generation of the present leader, as its first member has heard it. */
+  /** The protocol of each generation, as its first member has heard it. */
   readonly #protocols = new Map<number, string>();
   unanswered = 0;
   #nowMs = 0;
@@ -62,10 +65,12 @@ class World {
   }
 
   changeLeader(): void {
+    const image = this.group?.image();
     this.coordinator.end();
-    this.#protocols.clear();
     expect(this.unanswered).toBe(0);
     expect(this.coordinator.totals).toMatchObject({ members: 0, bytes: 0 });
+    if (image !== undefined)
+      this.coordinator.restore({ ...image, topicId: 0, group: "g", isWhole: true }, this.#nowMs);
   }
 
   leave(client: Client): void {

@@ -6,9 +6,9 @@ import { Prng } from "../../../src/lib/prng.ts";
 
 const SESSION_MS = 100;
 
-function begun(term = 1, lastOldTopicId = 0) {
-  const coordinator = new Coordinator();
-  coordinator.begin(term, 0, lastOldTopicId);
+function begun(term = 1, lastTopicId = 0) {
+  const coordinator = new Coordinator(() => undefined);
+  coordinator.begin(term, { atMs: 0, lastTopicId });
   const join = (member: string, nowMs = 0, held?: number[]) =>
     coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS, held }, nowMs);
   const ask = (member: string, partitions: number, nowMs = 0, held?: number[]) =>
@@ -93,7 +93,7 @@ test("a request that still waits gets nothing once its member has asked again or
   expect(coordinator.share(next, 2, 0, 0)).toBeUndefined();
 });
 
-test("a new leader holds back what a member of the last one may still have", () => {
+test("a new leader holds back what an unstored member of the last one may still have", () => {
   const earlier = begun().ask("a", 4);
   const { coordinator, ask, join } = begun(2, 1);
 

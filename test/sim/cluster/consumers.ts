@@ -6,6 +6,7 @@ import { fail, succeed } from "../../../src/lib/result.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { LedgerTopic } from "./ledger.ts";
+import { SteadyMembers } from "./steady-members.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const GROUP = "shared";
@@ -24,6 +25,7 @@ interface Page {
 export class ConsumerCalls {
   /** The pages whose commit was acknowledged. */
   readonly committed: Page[] = [];
+  readonly steady: SteadyMembers;
   readonly #world: ClusterWorld;
   readonly #clients: Clients;
   readonly #prng: Prng;
@@ -33,6 +35,7 @@ export class ConsumerCalls {
     this.#world = world;
     this.#clients = clients;
     this.#prng = prng;
+    this.steady = new SteadyMembers(world, prng.fork("steady"));
   }
 
   /** Decides at random whether a client's next request is a member's. */
@@ -57,19 +60,26 @@ export class ConsumerCalls {
     this.#clients.ask(client, {
       what: `consume ${topic.id} as ${member}`,
       isRepeatable: true,
-      ask: ({ broker }) => {
+      ask: (node) => {
+        const { broker } = node;
         if (broker === undefined) return undefined;
+        if (broker.leaderGate() === undefined) this.steady.call(node, broker, topic);
         const seat = broker.groupMembers.join(joining);
         if (!seat.ok) return Promise.resolve(fail(seat.error));
         const share = broker.groupMembers.share(seat.value, joining, 0);
+        const pages: Page[] = [];
         for (const [i, partition] of share?.partitions.entries() ?? []) {
           const from = (share?.committed[i] ?? -1) + 1;
           const to = Math.min(from + 2, broker.partition(topic.id, partition).nextOffset - 1);
           const generation = share?.generation ?? 0;
-          if (to >= from) this.#read.push({ topic, partition, member, generation, from, to });
+          if (to >= from) pages.push({ topic, partition, member, generation, from, to });
         }
-        if (isLeaving) broker.groupMembers.leave({ topic: topic.name, group: GROUP, member });
-        return Promise.resolve(succeed(undefined));
+        const confirmed = broker.groupMembers.confirm(joining);
+        if (isLeaving) void broker.groupMembers.leave({ topic: topic.name, group: GROUP, member });
+        return (confirmed ?? Promise.resolve(succeed(undefined))).then((outcome) => {
+          if (outcome.ok) this.#read.push(...pages);
+          return outcome;
+        });
       },
     });
   }

@@ -2,12 +2,16 @@
 // that the clients reach, or a recovery under load.
 
 import { readFileSync } from "node:fs";
+import { ClassicCoordinator } from "../../../src/broker/groups/classic-coordinator.ts";
+import { Coordinator } from "../../../src/broker/groups/coordinator.ts";
+import { GroupStore } from "../../../src/broker/groups/group-store.ts";
 import { KeyValues } from "../../../src/broker/kv/key-values.ts";
 import { Transactions } from "../../../src/broker/transactions.ts";
 import { KvState } from "../../../src/kv/mod.ts";
 import { KV_TUNING } from "../../../src/kv/tuning.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { OrderedAddresses } from "../../../src/lib/ordered-addresses.ts";
+import { succeed } from "../../../src/lib/result.ts";
 import type { Manifest } from "../../../src/log/format/manifest.ts";
 import { LogHolds } from "../../../src/log/holds.ts";
 import { SegmentLog } from "../../../src/log/mod.ts";
@@ -30,6 +34,22 @@ interface Stall {
 
 /** The bugs by name. */
 export const STALLS = {
+  /** A new leader does not take over the groups of one protocol. */
+  kafka_members_forgotten: {
+    canShow: ({ memberShare }) => memberShare > 0,
+    plant: () => [replace(ClassicCoordinator.prototype, { restore: () => undefined })],
+  },
+  http_members_forgotten: {
+    canShow: ({ memberShare }) => memberShare > 0,
+    plant: () => [replace(Coordinator.prototype, { restore: () => undefined })],
+  },
+  /** Members get their answers before their group is committed. */
+  assignment_before_commit: {
+    canShow: ({ memberShare }) => memberShare > 0,
+    plant: () => [
+      replace(GroupStore.prototype, { stored: () => Promise.resolve(succeed(undefined)) }),
+    ],
+  },
   /** A key behind any full block of a sorted list gets a block of its own. */
   block_per_key: {
     canShow: ({ hoardShare, tuning }) => hoardShare > 0 && !tuning.kv?.blockAddressesMax,

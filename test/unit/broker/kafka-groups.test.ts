@@ -272,11 +272,11 @@ test("a group whose members only send heartbeats does not expire, and keeps its 
   expect(groups.names()).toEqual([]);
 });
 
-test("a deposed leader sends waiting members elsewhere, and the next one has the positions but no members", () => {
+test("a deposed leader sends waiting members elsewhere, and the next one has the positions and the unfinished rebalance", () => {
   const cluster = SimCluster.ready();
   cluster.topic("t");
   const old = cluster.leader();
-  cluster.until(() => old.broker.featureLevel >= 3);
+  cluster.until(() => old.broker.featureLevel >= 4);
   granted(cluster.wait(old.broker.kafkaGroups.commit(OUTSIDER, [position(5, "note")])));
   const member = {
     ...OUTSIDER,
@@ -289,6 +289,6 @@ test("a deposed leader sends waiting members elsewhere, and the next one has the
   expect(old.broker.kafkaGroups.counts()).toMatchObject({ groups: 0, members: 0, bytes: 0 });
   cluster.until(() => others.some(({ broker }) => broker.leaderGate() === undefined));
   const next = others.find(({ broker }) => broker.leaderGate() === undefined)?.broker.kafkaGroups;
-  expect(next?.heartbeat(member)).toBe("unknownMemberId");
+  expect(next?.heartbeat(member)).toBe("rebalanceInProgress");
   expect(next?.positions("g")).toEqual([position(5, "note")]);
 });

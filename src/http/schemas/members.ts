@@ -34,7 +34,7 @@ export const joining = {
           ? text.split(",").map(Number)
           : undefined,
     "must be partitions like 0,3 or none",
-    "The `partitions` of the member's last page, or `none`. With it, a new leader waits for a session before it assigns a partition that nobody has named here.",
+    "The `partitions` of the member's last page, or `none`. With it, a new leader of a cluster that is not fully upgraded from 0.3.0 waits for a session before it assigns a partition that nobody has named here.",
     { schema: { type: "string" } },
   ),
 };

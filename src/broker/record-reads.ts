@@ -2,9 +2,9 @@
 
 import type { PassedRecords } from "../log/mod.ts";
 import { ColdFailure, coldWait } from "../model/cold-reads.ts";
+import { hideAborted, holeSlice } from "../model/holes.ts";
 import type { RecordSlice } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
-import { hideAborted, holeSlice } from "./hide-aborted.ts";
 import type { RecordBatch } from "./record-batch.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 

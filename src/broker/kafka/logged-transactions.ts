@@ -108,7 +108,7 @@ export class LoggedTransactions {
     }
   }
 
-  /** Whether a transaction began in the log from whose backup this one was restored. */
+  /** Whether a transaction began before a restore or a repair, so that the log may lack some of its batches. */
   isRestored({ logTag }: TransactionHead): boolean {
     return logTag !== logTagOf(this.#parts.replica.self.clusterId);
   }

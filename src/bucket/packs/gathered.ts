@@ -10,6 +10,7 @@ import {
   newEntryHeader,
   putKept,
 } from "../../log/mod.ts";
+import { hideAborted } from "../../model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX, RecordCursor } from "../../model/record.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { BucketParts } from "../parts.ts";
@@ -81,6 +82,11 @@ export class Gathered {
   readonly visit: ChunkVisitor = (key, base, count, timestampMs, bytes, start, end, entry, sum) => {
     const baseOffset = this.floorOf(key);
     if (baseOffset < base || baseOffset >= base + count || !this.wants(key)) return true;
+    const topic = this.#topicOf(key) as Topic;
+    const partition = key % PARTITIONS_PER_TOPIC_MAX;
+    // Below the start offset nothing tells any more which records are aborted, and from the stable end on nothing does yet.
+    if (baseOffset < (topic.startOffset[partition] ?? 0)) return true;
+    if (base + count > (topic.nextOffset[partition] ?? 0)) return true;
     let records = bytes.subarray(start, end);
     let checksum = crc32(records);
     if (checksum !== sum) {
@@ -94,6 +100,17 @@ export class Gathered {
       checksum = crc32(records);
     }
     const run = this.#runOf(key);
+    const storedBytes = records.length;
+    const ranges = topic.ranges.get(partition);
+    if (ranges !== undefined) {
+      const place = { baseOffset, count: base + count - baseOffset, timestampMs };
+      const shown = hideAborted(
+        { ...place, bytes: records, start: 0, end: records.length },
+        ranges,
+      );
+      records = shown.bytes.subarray(0, shown.end);
+      checksum = crc32(records);
+    }
     const { bytes: into, view, at } = this.#reserve(run, keptBytes(records.length));
     into.set(records, at + ENTRY_HEADER_BYTES);
     this.plainBytes += putKept(into, view, at, this.#header, {
@@ -107,7 +124,7 @@ export class Gathered {
       timestampMs,
     });
     run.nextOffset = base + count;
-    run.bytesEnd += records.length;
+    run.bytesEnd += storedBytes;
     run.lastMs = timestampMs;
     return true;
   };

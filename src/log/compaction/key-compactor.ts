@@ -1,6 +1,7 @@
 // Compaction by key on one node: prepares the passes that are due, and remembers what they have achieved. How
 // far the files are clean is stored in the manifest, so it stays true of every copy of the directory.
 
+import { type AbortedOffsets, AbortedRuns } from "../../model/holes.ts";
 import { recordSize } from "../../model/record.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
@@ -13,7 +14,10 @@ import { KeySchedule, type KeyTiming, type KeyWork } from "./key-schedule.ts";
 
 /** The applied settings and marks of one compacted partition. */
 export interface KeyRule extends KeyTiming {
+  /** The stable end. */
   readonly endOffset: number;
+  /** Knows at least the aborted offsets below `endOffset` that are not deleted. */
+  readonly ranges: AbortedOffsets | undefined;
   readonly cleanTo: number;
   readonly purgeTo: number;
   /** Records that were appended after this time of the log's clock replace nothing yet. */
@@ -152,9 +156,16 @@ export class KeyCompactor {
     return isNew || isMarked ? { doneTo, isMarked } : undefined;
   }
 
-  /** A partition's last record always stays. The node's own files must be clean too: they may be older than the leader's mark. */
+  /** A partition's last committed record always stays. The node's own files must be clean too: they may be older than the leader's mark. */
   #purgeTo(key: number, rule: KeyRule): number {
-    return Math.min(rule.purgeTo, this.cleanTo(key), rule.endOffset - 1);
+    const { endOffset, ranges } = rule;
+    const purgeTo = Math.min(rule.purgeTo, this.cleanTo(key), endOffset - 1);
+    if (purgeTo <= 0) return purgeTo;
+    // Only a run that reaches from there to the end can make an earlier record the last one.
+    const [[first, next] = [0, 0]] = ranges?.aborted(purgeTo, endOffset) ?? [];
+    if (first > purgeTo || next < endOffset) return purgeTo;
+    const last = [...(ranges?.aborted(0, endOffset) ?? [])].at(-1);
+    return (last?.[0] ?? 0) - 1;
   }
 
   /** The end of the last sealed file that ends at or below `indexMax`. */
@@ -267,6 +278,7 @@ export class KeyCompactor {
       isStrict: rule.isStrict || this.isHurried,
       youngMs: rule.youngMs,
       endOffset: rule.endOffset,
+      aborted: AbortedRuns.boundsOf(rule.ranges?.aborted(floor, rule.endOffset) ?? []),
       skippedFrom: Infinity,
       tombstonesFrom: Infinity,
       tombstonesTo: 0,

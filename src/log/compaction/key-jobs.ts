@@ -1,6 +1,7 @@
 // The background jobs of compaction by key. Each reads a few chunks of one file, and changes no file.
 
 import { assert } from "../../lib/assert.ts";
+import { AbortedRuns } from "../../model/holes.ts";
 import { holeSize, RecordCursor } from "../../model/record.ts";
 import type { Files } from "../disk.ts";
 import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
@@ -27,13 +28,14 @@ export function mapKeys(files: Files, { source, chunks, order }: KeyJob): Mapped
     const wanted = order.partitions.get(key);
     assert(wanted !== undefined, `Partition ${key} must be part of the pass`);
     const { mappedTo, cleanTo, purgeTo } = wanted;
+    const aborted = new AbortedRuns(wanted.aborted);
     const seen = partitions.get(key) ?? { mappedTo, tombstonesFrom: Infinity, tombstonesTo: 0 };
     partitions.set(key, seen);
     const records = recordsOf(walk, chunk);
     cursor.reset(records, 0, records.length, baseOffset);
     while (cursor.next()) {
       const { offset, isNull, keyStart, keyEnd } = cursor;
-      if (offset < mappedTo || keyStart < 0) continue;
+      if (offset < mappedTo || keyStart < 0 || aborted.has(offset)) continue;
       map.find(key, records.subarray(keyStart, keyEnd));
       if (!map.note(offset, isNull && offset < cleanTo)) {
         seen.mappedTo = offset;

@@ -1,6 +1,7 @@
 // Decides which records of a chunk compaction by key keeps, and encodes the chunk with holes in place of the others.
 
 import { assert } from "../../lib/assert.ts";
+import { AbortedRuns } from "../../model/holes.ts";
 import { holeSize, putHole, RECORD_HOLE, RecordCursor } from "../../model/record.ts";
 import { KeyMap } from "./key-map.ts";
 
@@ -12,6 +13,8 @@ export interface PartitionOrder {
   readonly cleanTo: number;
   /** Tombstones below this offset go. */
   readonly purgeTo: number;
+  /** The bounds of `AbortedRuns`. These records go, and replace nothing. */
+  readonly aborted: Float64Array;
   /** Whether every replaced record must go. */
   readonly isStrict: boolean;
 }
@@ -60,6 +63,7 @@ export class Sieve {
       if (into !== undefined) putHole(into, size, offset - next);
       size += holeSize(offset - next);
     };
+    const aborted = new AbortedRuns(order.aborted);
     this.hasRecords = false;
     while (cursor.position < records.length) {
       const start = cursor.position;
@@ -68,7 +72,7 @@ export class Sieve {
         continue;
       }
       if (!cursor.next()) break;
-      if (this.#isDead(key, order)) {
+      if (this.#isDead(key, order, aborted)) {
         this.removed += 1;
         continue;
       }
@@ -86,8 +90,12 @@ export class Sieve {
     return size;
   }
 
-  #isDead(key: number, order: PartitionOrder): boolean {
+  #isDead(key: number, order: PartitionOrder, aborted: AbortedRuns): boolean {
     const { bytes, keyStart, keyEnd, offset, isNull } = this.#cursor;
+    if (aborted.has(offset)) {
+      this.isForced ||= order.isStrict;
+      return true;
+    }
     if (keyStart < 0) return false;
     if (isNull && offset < order.purgeTo) {
       this.isForced = true;

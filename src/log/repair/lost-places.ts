@@ -81,11 +81,13 @@ export function coverLost(
     if (to > from) gaps.push({ key, from, to });
   }
   notes.lostEntries += Math.max(0, notes.syncedIndex - end.index);
-  const lastIndex =
-    Math.max(end.index, notes.syncedIndex) + Math.ceil(notes.lostBytes / ENTRY_HEADER_BYTES);
+  const aborts =
+    notes.lostBytes + notes.lostEntries + notes.lost.length > 0 ? notes.transactions.aborts() : [];
+  const addedEntries = Math.ceil(notes.lostBytes / ENTRY_HEADER_BYTES) || Math.sign(aborts.length);
+  const lastIndex = Math.max(end.index, notes.syncedIndex) + addedEntries;
   if (gaps.length === 0 && lastIndex === end.index) return covered;
   const chain = { ...end, index: lastIndex };
   covered.push(makeLost(end.index + 1, chain, gaps));
-  for (const command of reserved) notes.mend(command);
+  for (const command of [...reserved, ...aborts]) notes.mend(command);
   return covered;
 }

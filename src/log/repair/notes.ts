@@ -12,6 +12,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import type { DeltaBuilder } from "../state/delta.ts";
 import { StateOutline } from "./state-outline.ts";
+import { TransactionTally } from "./transaction-tally.ts";
 
 /** Lost records of one partition: `[firstOffset, nextOffset)`. */
 export interface LostRecords {
@@ -31,6 +32,7 @@ export interface Gap {
 /** Collects what a repair finds in a damaged data directory. The log's commands must be added in log order. */
 export class RepairNotes {
   readonly outline = new StateOutline();
+  readonly transactions = new TransactionTally();
   /** The problems that the repair found in the data directory, one sentence each. */
   readonly problems: string[] = [];
   lostEntries = 0;
@@ -54,6 +56,7 @@ export class RepairNotes {
     const { kind } = item;
     if (kind === COMMAND.chunk || kind === COMMAND.progressed)
       this.#lostBefore.set(partitionKey(item.topicId, item.partition), this.lostBytes);
+    this.transactions.take(item, Infinity, false);
     const missing = this.outline.take(item);
     if (missing !== undefined) this.mend(missing);
   }

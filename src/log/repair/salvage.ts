@@ -4,6 +4,7 @@
 import { isZero } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { hideAborted } from "../../model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { parseFileName } from "../format/files.ts";
@@ -29,6 +30,7 @@ import {
   indexedFiles,
 } from "./indexed-entries.ts";
 import { PackedTally, type RecordRange } from "./packed-tally.ts";
+import { TransactionTally } from "./transaction-tally.ts";
 
 /** Consecutive records of one partition, salvaged from a damaged log. Valid until the next records are requested. */
 export interface SalvagedRecords {
@@ -92,6 +94,7 @@ export class Salvage {
   /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
   readonly missing: MissingRecords[] = [];
   readonly #packed = new PackedTally();
+  readonly #transactions = new TransactionTally();
   readonly #files: SalvageableFiles;
   readonly #names = new Map<number, string>();
   readonly #deleted = new Set<number>();
@@ -143,7 +146,7 @@ export class Salvage {
     return new Set(named.map(([topicId]) => topicId)).difference(this.#deleted);
   }
 
-  /** Yields all intact records of the data directory, in offset order within each partition. Scans each file twice. Throws `FileError`. */
+  /** Yields all intact records, in offset order within each partition, with holes for those of open and aborted transactions. Scans each file twice. Throws `FileError`. */
   *records(): Generator<SalvagedRecords> {
     const commands = new CommandCursor();
     this.look();
@@ -194,7 +197,9 @@ export class Salvage {
     this.#ends.set(key, baseOffset + count);
     const topic = this.#names.get(topicId);
     const place = { topicId, topic, partition, baseOffset, count, firstOffset, timestampMs };
-    return { ...place, bytes, start, end };
+    const records = { ...place, bytes, start, end };
+    const hidden = this.#transactions.uncommitted(key);
+    return hidden === undefined ? records : { ...records, ...hideAborted(records, hidden) };
   }
 
   /** Reads topic names, topic deletions and start offsets from full and incremental state snapshots. A damaged file is read up to the damage. */
@@ -207,8 +212,9 @@ export class Salvage {
         while (reader.next()) {
           const { bytes, view, start, bodyEnd } = reader.item;
           commands.reset(bytes, view, start, bodyEnd);
-          while (commands.next()) this.#note(commands, reader.header.chain.index);
+          while (commands.next()) this.#note(commands, reader.header.chain.index, true);
         }
+        if (kind === "base") this.#transactions.restOn(reader.header.chain.index);
       } catch (error) {
         if (!(error instanceof FileError) || error.kind !== "damaged") throw error;
         this.damagedPlaces += 1;
@@ -240,7 +246,7 @@ export class Salvage {
         if (header.kind !== ENTRY_KIND.commands) continue;
         const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
         commands.reset(bytes, view, start, start + header.commandBytes);
-        while (commands.next()) this.#note(commands, header.index);
+        while (commands.next()) this.#note(commands, header.index, false);
       }
       if (file.firstIndex !== never) files.push(file);
     }
@@ -255,8 +261,9 @@ export class Salvage {
     );
   }
 
-  #note(item: CommandCursor, index: number): void {
+  #note(item: CommandCursor, index: number, isSaved: boolean): void {
     this.#onCommand(item, index);
+    this.#transactions.take(item, index, isSaved);
     this.#packed.take(item);
     const isKnown =
       item.kind === COMMAND.topicCreated ||

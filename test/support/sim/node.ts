@@ -266,12 +266,10 @@ export class SimNode {
       const batch = this.broker.read(request);
       const take = (found: Awaited<typeof batch>): number => {
         for (const slice of found.slices) {
-          cursor.reset(slice.bytes, slice.start, slice.end);
-          for (let offset = slice.baseOffset; cursor.next(); offset++) {
-            if (offset !== at || offset >= end) continue;
+          if (slice.baseOffset > at) break;
+          for (cursor.open(slice).skipTo(at); cursor.next() && cursor.offset < end; )
             values.push(slice.bytes.slice(cursor.valueStart, cursor.valueEnd));
-            at += 1;
-          }
+          at = Math.max(at, cursor.offset + 1);
         }
         return at;
       };

@@ -59,7 +59,7 @@ const cases = fc
       .map((pick) => items[pick % (items.length + 1)]?.offset ?? offset)
       .sort((one, other) => one - other);
     const chunk = { key: PARTITION, baseOffset, count: offset - baseOffset, lead };
-    const order = { purgeTo, cleanTo, mappedTo, isStrict };
+    const order = { purgeTo, cleanTo, mappedTo, isStrict, aborted: new Float64Array(0) };
     return { chunk, records: into.subarray(0, end), items, order };
   });
 

@@ -1,0 +1,88 @@
+// Puts holes in place of the records of aborted transactions.
+
+import { holeSize, putHole, RECORD_HOLE, RecordCursor, type RecordSlice } from "./record.ts";
+
+/** Offsets of one partition that no reader may get. */
+export interface AbortedOffsets {
+  /** Those from `from` up to `to`, as pairs of a first offset and the one after the last, in order. */
+  aborted(from: number, to: number): Iterable<readonly [first: number, next: number]>;
+}
+
+/** Aborted offsets that cannot change, in memory that a disk job shares. */
+export class AbortedRuns implements AbortedOffsets {
+  readonly #bounds: Float64Array;
+
+  /** @param bounds The result of `boundsOf`. */
+  constructor(bounds: Float64Array) {
+    this.#bounds = bounds;
+  }
+
+  /** Joins pairs that are in order and do not overlap. */
+  static boundsOf(runs: Iterable<readonly [first: number, next: number]>): Float64Array {
+    const all = [...runs].flat();
+    const bounds = new Float64Array(new SharedArrayBuffer(8 * all.length));
+    bounds.set(all);
+    return bounds;
+  }
+
+  has(offset: number): boolean {
+    return this.#passed(offset) % 2 === 1;
+  }
+
+  *aborted(from: number, to: number): Generator<readonly [first: number, next: number]> {
+    const bounds = this.#bounds;
+    for (let at = this.#passed(from) & ~1; (bounds[at] ?? to) < to; at += 2)
+      yield [Math.max(from, bounds[at] ?? 0), Math.min(to, bounds[at + 1] ?? 0)];
+  }
+
+  /** The number of bounds at or below an offset. */
+  #passed(offset: number): number {
+    let low = 0;
+    for (let high = this.#bounds.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((this.#bounds[middle] ?? 0) <= offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** A slice that is one hole. */
+export function holeSlice(baseOffset: number, count: number, timestampMs: number): RecordSlice {
+  const bytes = new Uint8Array(holeSize(count));
+  return { bytes, start: 0, end: putHole(bytes, 0, count), baseOffset, count, timestampMs };
+}
+
+/** A slice without its aborted records, and without those from the stable end on. It is a copy if that changes anything. */
+export function hideAborted(
+  slice: RecordSlice,
+  ranges: AbortedOffsets,
+  stableEnd = Infinity,
+): RecordSlice {
+  const { baseOffset, timestampMs } = slice;
+  let end = Math.min(stableEnd, baseOffset + slice.count);
+  const hidden = [...ranges.aborted(baseOffset, end)];
+  if (hidden.length === 0 && end === baseOffset + slice.count) return slice;
+  const bytes = new Uint8Array(
+    slice.end - slice.start + (hidden.length + 1) * holeSize(slice.count),
+  );
+  const cursor = new RecordCursor().open(slice);
+  let at = 0;
+  let next = baseOffset;
+  for (let i = 0; cursor.position < slice.end; ) {
+    const start = cursor.position;
+    if (slice.bytes[start] === RECORD_HOLE) cursor.skipTo(cursor.offset + 2);
+    if (cursor.position > start) continue;
+    if (!cursor.next() || cursor.offset >= end) break;
+    while ((hidden[i]?.[1] ?? Infinity) <= cursor.offset) i++;
+    if ((hidden[i]?.[0] ?? Infinity) <= cursor.offset) continue;
+    if (next < cursor.offset) at = putHole(bytes, at, cursor.offset - next);
+    bytes.set(slice.bytes.subarray(start, cursor.position), at);
+    at += cursor.position - start;
+    next = cursor.offset + 1;
+  }
+  // Invalid bytes must not become a hole, which would hide the loss. The slice then ends before them.
+  if (cursor.isBroken) end = next;
+  if (next < end) at = putHole(bytes, at, end - next);
+  return { bytes, start: 0, end: at, baseOffset, count: end - baseOffset, timestampMs };
+}

@@ -1,0 +1,183 @@
+// What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export and repair.
+
+import { expect, test } from "bun:test";
+import { decodeText } from "../../../src/lib/bytes.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+import { succeed } from "../../../src/lib/result.ts";
+import { backupOf } from "../../../src/log/backup/directory-backup.ts";
+import { StoredTopic } from "../../../src/log/backup/stored-topic.ts";
+import { openBackup } from "../../../src/log/backup/verify.ts";
+import { planRepair, Salvage } from "../../../src/log/mod.ts";
+import { RecordCursor } from "../../../src/model/record.ts";
+import { SIM_ZSTD } from "../../support/sim/bucket.ts";
+import { SimNode, simDisk } from "../../support/sim/node.ts";
+import { runFor, startTiering } from "../../support/sim/tiered-node.ts";
+import { SimTransactor } from "../../support/sim/transactor.ts";
+
+const OPTIONS = {
+  limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 15, mergeDeltasMax: 3 },
+  tuning: { broker: { retentionPassMs: 0 } },
+};
+
+const bytesOfFiles = ({ disk: { files } }: SimNode): Buffer =>
+  Buffer.concat(
+    files.list().map((name) => {
+      const bytes = Buffer.alloc(files.size(name) ?? 0);
+      files.read(name, 0, bytes);
+      return bytes;
+    }),
+  );
+
+function compact(node: SimNode): void {
+  const { probe } = node.replica.log.keys;
+  const { passes } = probe;
+  node.rest();
+  node.broker.compact();
+  node.until(() => probe.passes > passes);
+  node.rest();
+}
+
+test("only a committed record replaces another, and compaction removes aborted ones", () => {
+  const node = SimNode.ready(simDisk(), OPTIONS);
+  const topic = node.topic("t");
+  const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
+  node.good(node.broker.configureTopics([{ name: "t", changesOf }]));
+  const producer = new SimTransactor(() => node, "p");
+  for (const key of ["a", "b", "c"]) node.produce(topic, `old ${key}`, { key });
+  producer.write(topic, 0, [["a", "was aborted"]]);
+  producer.end(false);
+  producer.write(topic, 0, [["b", "new b"]]);
+  producer.end(true);
+  producer.write(topic, 0, [["c", "new c"]]);
+  node.produce(topic, "behind it", { key: "b" });
+
+  compact(node);
+  expect(node.texts(topic)).toEqual(["old a", "old c", "new b"]);
+  expect(bytesOfFiles(node).includes("was aborted")).toBe(false);
+
+  producer.end(true);
+  producer.write(topic, 0, [["b", "was aborted"]]);
+  producer.end(false);
+  compact(node);
+  expect(node.texts(topic)).toEqual(["old a", "new c", "behind it"]);
+  expect(node.restarted(OPTIONS).texts(topic)).toEqual(["old a", "new c", "behind it"]);
+});
+
+/** Writes transactions and plain records. Returns the values that are committed; the others contain "hidden". */
+function mix(node: SimNode, topic: number, seed: number): string[] {
+  const prng = new Prng(seed);
+  const producer = new SimTransactor(() => node, `p${seed}`);
+  const shown: string[] = [];
+  for (let i = 0; i < 60; i++) {
+    const isCommit = prng.chance(0.6);
+    for (let batches = 1 + prng.below(3); batches > 0; batches--) {
+      const value = `${isCommit ? "shown" : "hidden"} ${i}`.padEnd(prng.below(1500), ".");
+      const plain = prng.chance(0.3) ? [`plain ${i}`] : [];
+      for (const text of plain) node.send(topic, text);
+      producer.write(topic, 0, [value, value]);
+      shown.push(...plain, ...(isCommit ? [value, value] : []));
+    }
+    producer.end(isCommit);
+  }
+  return shown;
+}
+
+test("packs end at the stable end, and have no bytes of aborted records", () => {
+  const node = SimNode.ready(simDisk(), OPTIONS);
+  const topic = node.topic("t");
+  const before = mix(node, topic, 1);
+  const producer = new SimTransactor(() => node, "open");
+  node.send(topic, "same entry");
+  const openFrom = producer.write(topic, 0, ["hidden, but open yet"]);
+  const after = mix(node, topic, 2);
+  const { store } = startTiering(node, {}, { packBlockBytes: 3000 });
+  const plain: Uint8Array[] = [];
+  const { compress } = SIM_ZSTD;
+  using _ = { [Symbol.dispose]: () => Object.assign(SIM_ZSTD, { compress }) };
+  Object.assign(SIM_ZSTD, {
+    compress: (bytes: Uint8Array) => {
+      plain.push(bytes);
+      return compress(bytes);
+    },
+  });
+  const packedEnd = () => node.replica.state.byId(topic)?.packedEnd[0] ?? 0;
+
+  runFor(node, 60_000);
+  expect(packedEnd()).toBeWithin(1, openFrom + 1);
+  expect(node.texts(topic)).toEqual([...before, "same entry"]);
+
+  producer.end(false);
+  runFor(node, 60_000);
+  expect(packedEnd()).toBeGreaterThan(openFrom);
+  expect(node.texts(topic)).toEqual([...before, "same entry", ...after]);
+  expect(store.objects.size).toBeGreaterThan(2);
+  expect(["shown", "hidden"].map((word) => Buffer.concat(plain).includes(word))).toEqual([
+    true,
+    false,
+  ]);
+});
+
+function exported(node: SimNode, topic?: string): string[] {
+  const values: string[] = [];
+  const salvage = new Salvage(node.disk.files, { topic });
+  for (const records of salvage.records())
+    for (
+      const cursor = new RecordCursor().open(records).skipTo(records.firstOffset);
+      cursor.next();
+    )
+      values.push(decodeText(records.bytes.subarray(cursor.valueStart, cursor.valueEnd)));
+  return values;
+}
+
+function restored(node: SimNode): string[] {
+  const bytes = Buffer.concat([...backupOf(node.disk.files, {})].map((piece) => piece.slice()));
+  const read = (position: number, into: Uint8Array) =>
+    bytes.copy(into, 0, position, position + into.length);
+  const backup = { name: "the backup", bytes: bytes.length, read };
+  const { head, files } = openBackup(backup, undefined, () => undefined);
+  return [...new StoredTopic(files, "t", head).records()].map(({ value }) => decodeText(value!));
+}
+
+test.each([1, 2, 3, 4])(
+  "an export and a restored topic have what is committed, seed %d",
+  (seed) => {
+    const node = SimNode.ready(simDisk(seed), OPTIONS);
+    const topic = node.topic("t");
+    const before = mix(node, topic, seed);
+    new SimTransactor(() => node, "open").write(topic, 0, ["hidden, and open"]);
+    const shown = [...before, ...mix(node, topic, 10 + seed)];
+    if (seed % 2 === 0) node.rest();
+
+    expect(exported(node)).toEqual(shown);
+    expect(exported(node, "t")).toEqual(shown);
+    expect(restored(node)).toEqual(shown);
+  },
+);
+
+test("a repair aborts the open transaction, whose later batches may be lost", () => {
+  let node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
+  const topic = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  node.produce(topic, "plain");
+  for (const value of ["first half", "second half"]) producer.write(topic, 0, [value]);
+  node.produce(node.topic("later"), "later");
+  node = node.restarted(OPTIONS);
+  node.rest();
+  const { files } = node.disk;
+  for (const name of files.list().filter((each) => each.endsWith(".log"))) {
+    const bytes = Buffer.alloc(files.size(name) ?? 0);
+    files.read(name, 0, bytes);
+    if (bytes.includes("second half"))
+      files.write(name, bytes.indexOf("second half") - 60, new Uint8Array(80).fill(7));
+  }
+  for (const name of files.list()) if (/\.(index|delta)$/.test(name)) files.remove(name);
+
+  const plan = planRepair(files, () => 7000);
+  expect(plan.lostEntries).toBeGreaterThan(0);
+  plan.apply();
+  node = node.restarted(OPTIONS);
+
+  expect(() => producer.end(true)).toThrow("producerFenced");
+  expect(node.replica.state.transactions.openCount).toBe(0);
+  expect(exported(node, "t").filter((value) => value.includes("half"))).toEqual([]);
+});

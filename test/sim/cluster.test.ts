@@ -109,12 +109,12 @@ describe("simulations of several nodes", () => {
     expect(runClusterSeed(seed, { isPlain: true, hasBucket: true }).failure).toBeUndefined();
   });
 
-  test("commit, abort and lose transactions of Kafka, each as a whole", () => {
-    const reached = { committed: 0, aborted: 0, lost: 0 };
+  test("commit and abort transactions of Kafka, also across leaders and beside late requests", () => {
+    const reached = { committed: 0, aborted: 0, carried: 0, late: 0 };
     for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
       const world = new ClusterWorld(seed, { isPlain: true, hasTransactions: true });
       world.run();
-      for (const name of ["committed", "aborted", "lost"] as const)
+      for (const name of ["committed", "aborted", "carried", "late"] as const)
         reached[name] += world.transactors?.counts[name] ?? 0;
     }
     expect(Object.values(reached)).not.toContain(0);

@@ -6,18 +6,19 @@
 import type { Prng } from "../../../src/lib/prng.ts";
 import { fail, type Result, succeed } from "../../../src/lib/result.ts";
 import type { ErrorCode, Refusal } from "../../../src/model/errors.ts";
+import type { RecordSlice } from "../../../src/model/record.ts";
 import type { Operation } from "../../support/judge/history.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import type { Produced } from "../outcomes.ts";
-import { recordsOf } from "../settle.ts";
 import { claim } from "../shadow.ts";
 import { isColdFault, searchByTime } from "./cold-reads.ts";
 import { ConsumerCalls } from "./consumers.ts";
 import { KEY_WAITERS, KeyCalls } from "./keys.ts";
-import type { LedgerTopic } from "./ledger.ts";
+import type { LedgerRecord, LedgerTopic } from "./ledger.ts";
 import { type ClusterNode, urlOf } from "./node.ts";
 import { Produce } from "./operations.ts";
 import { copyId, QueueCalls } from "./queues.ts";
+import { checkedRead, stableEndOf } from "./readable.ts";
 import { RocketCalls } from "./rockets.ts";
 import type { ClusterWorld } from "./world.ts";
 
@@ -410,7 +411,7 @@ export class Clients {
   #commit(client: Client, topic: LedgerTopic): void {
     const partition = this.#prng.below(topic.partitions.length);
     const group = this.#pick(GROUPS);
-    const { length } = topic.partitions[partition]?.records ?? [];
+    const length = stableEndOf(topic.partitions[partition]?.records ?? []);
     if (length === 0) return;
     const offset = this.#prng.below(length);
     const calledAt = this.#world.trace.step;
@@ -499,7 +500,7 @@ export class Clients {
     if (known === undefined) return;
     const beforeOffset = this.#prng.below(known.records.length + 3);
     const request = { topic: topic.name, partition, beforeOffset };
-    const floor = Math.min(beforeOffset, known.records.length);
+    const floor = Math.min(beforeOffset, stableEndOf(known.records));
     this.ask<number>(client, {
       what: `delete-before ${topic.id}/${partition} ${beforeOffset}`,
       isRepeatable: true,
@@ -526,10 +527,11 @@ export class Clients {
   // -- Reading records and checking the replies
 
   #read(client: Client, topic: LedgerTopic, isLinearizable: boolean): void {
-    const { ledger, plan, trace } = this.#world;
+    const { plan, trace } = this.#world;
     const partition = this.#prng.below(topic.partitions.length);
     const lookBack = this.#pick([1, 10, 1000]);
-    const end = topic.partitions[partition]?.records.length ?? 0;
+    const known = topic.partitions[partition] ?? { records: [], floor: 0 };
+    const end = stableEndOf(known.records);
     const from = Math.max(0, end - this.#prng.below(lookBack) - 1);
     const maxBytes = this.#pick([200, 4000, 1 << 18]);
     const isAliveBefore = topic.isAlive;
@@ -556,11 +558,17 @@ export class Clients {
         }
         const { calledAt } = call;
         const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+        const where = `${topic.id}/${partition} at ${node.id}`;
+        claim(
+          nextOffset <= stableEndOf(known.records) && (!isLinearizable || nextOffset >= end),
+          `${where} ends at ${nextOffset}, and its stable end was ${end}`,
+        );
         const offset = Math.max(from, startOffset);
         const see = (records: readonly string[]): void => {
           this.seen.push({
             kind: "read",
-            isLinearizable,
+            // An open transaction holds back records that are acknowledged.
+            isLinearizable: isLinearizable && !known.records.some((one) => one.transaction),
             partition: `${topic.id}/${partition}`,
             calledAt,
             returnedAt: trace.step,
@@ -582,12 +590,31 @@ export class Clients {
         const timeMs = topic.partitions[partition]?.records[offset]?.timeMs ?? 0;
         if (this.#world.bucket !== undefined)
           this.#world.later(node, searchByTime(node, topic, timeMs), () => undefined);
-        const request = { topicId: topic.id, partition, offset, maxRecords: 50, maxBytes };
+        // As a statement does, the read takes what it passes of the other partitions.
+        const passed = {
+          wants: () => true,
+          take: (other: number, slice: RecordSlice): void => {
+            const { records = [] } = topic.partitions[other] ?? {};
+            const isShown = ({ transaction }: LedgerRecord): boolean =>
+              (transaction?.state ?? "committed") === "committed";
+            const taken = records.slice(slice.baseOffset, slice.baseOffset + slice.count);
+            const isLive = slice.baseOffset >= broker.records.localStart(topic.id, other);
+            const isApplied =
+              slice.baseOffset + slice.count <= broker.writtenOffset(topic.id, other);
+            this.#world.judge(node, () =>
+              claim(
+                !isLive || !isApplied || taken.every(isShown),
+                `A read of ${where} passes on records that are not committed`,
+              ),
+            );
+          },
+        };
+        const request = { topicId: topic.id, partition, offset, maxRecords: 50, maxBytes, passed };
         const judge = (found: {
-          readonly slices: Parameters<typeof recordsOf>[0];
+          readonly slices: readonly RecordSlice[];
           readonly startOffset: number;
         }): void => {
-          const records = recordsOf(found.slices, offset);
+          const records = checkedRead(known, found.slices, offset, where);
           // Retention may have deleted the requested records while the simulated client was reading them.
           const isGone = offset < found.startOffset || broker.topic(topic.name)?.id !== topic.id;
           claim(
@@ -595,24 +622,11 @@ export class Clients {
             `Reading ${topic.id}/${partition} at ${node.id} ends at ${offset} of ${nextOffset}`,
           );
           see(
-            records.map((record) => {
-              const agreed = ledger.topics.get(topic.id)?.partitions[partition]?.records[
-                record.offset
-              ];
-              const { value, key } = record;
-              const cursor = {
-                bytes: key ?? value,
-                keyStart: key === undefined ? -1 : 0,
-                keyEnd: key?.length ?? -1,
-              };
-              claim(
-                agreed?.produce.isRecord(agreed.place, value, cursor) === true,
-                `${node.id} gives at ${record.offset} of ${topic.id}/${partition} not what produce ${agreed?.produce.id} put there`,
-              );
-              return agreed.copiedFor === undefined
-                ? `${agreed.produce.id}/${agreed.place}`
-                : `${copyId(topic.id, partition, record.offset)}/0`;
-            }),
+            records.map(({ copiedFor, produce, place }, i) =>
+              copiedFor === undefined
+                ? `${produce.id}/${place}`
+                : `${copyId(topic.id, partition, offset + i)}/0`,
+            ),
           );
         };
         const found = broker.read(request);

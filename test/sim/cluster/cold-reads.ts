@@ -5,6 +5,7 @@ import { ColdFailure } from "../../../src/model/cold-reads.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
+import { isAborted } from "./readable.ts";
 import type { ClusterWorld } from "./world.ts";
 
 /** Whether an error is a failure of a cold read that the faults of the simulation explain. No live record may ever be missing. */
@@ -42,11 +43,14 @@ export async function searchByTime(
   for (const [partition, found] of search.offsets.entries()) {
     const records = topic.partitions[partition]?.records ?? [];
     const first = records.findLastIndex((record) => record.timeMs < timeMs) + 1;
+    // Any offset of an aborted range leads to the same record.
+    let shown = first;
+    while (isAborted(records[shown])) shown += 1;
     const { startOffset } = broker.partition(topic.id, partition);
     // The answer may be too low where the disk is damaged, or where records were deleted during the search.
     const isLowAllowed = hadRot || node.hasRot || found < startOffset;
     claim(
-      found <= Math.max(first, startOffset) &&
+      found <= Math.max(shown, startOffset) &&
         (isLowAllowed || found >= Math.min(first, ends[partition] ?? 0)),
       `${node.id} finds ${found} for the time ${timeMs} in ${topic.id}/${partition}, which begins at ${startOffset}, and not ${first}`,
     );

@@ -2,14 +2,19 @@
 
 import { decodeText } from "../../../src/lib/bytes.ts";
 import type { CommandCursor } from "../../../src/model/command-codec.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { decodeHeaders, RecordCursor } from "../../../src/model/record.ts";
 import type { TopicsState } from "../../../src/topics/mod.ts";
 import { claim } from "../shadow.ts";
+import type { Verdict } from "./readable.ts";
 
 /** The name of the topic. */
 export const COMPACTED = "compacted";
 
+/** A record of a transaction has its number in this header. */
+export const TRANSACTION_HEADER = "transaction";
+
 export interface KeyedRecord {
+  readonly transaction?: Verdict | undefined;
   readonly key: string;
   readonly value: string | null;
 }
@@ -26,7 +31,10 @@ export class CompactedLedger {
   readonly #state: TopicsState;
   readonly #partitions: KeyedRecord[][] = [];
 
-  constructor(state: TopicsState) {
+  readonly #wrote: (number: number) => Verdict;
+
+  constructor(state: TopicsState, wrote: (number: number) => Verdict) {
+    this.#wrote = wrote;
     this.#state = state;
   }
 
@@ -59,6 +67,11 @@ export class CompactedLedger {
     const records = this.recordsOf(command.partition);
     claim(command.chunkBaseOffset === records.length, `${COMPACTED} does not go on at its end`);
     const cursor = new RecordCursor().reset(bytes, start, start + command.chunkDataBytes);
-    while (cursor.next()) records.push(keyedRecordAt(cursor));
+    while (cursor.next()) {
+      const headers = new Map(decodeHeaders(bytes, cursor.headersStart, cursor.headersEnd));
+      const number = headers.get(TRANSACTION_HEADER);
+      const transaction = number === undefined ? undefined : this.#wrote(Number(number));
+      records.push({ ...keyedRecordAt(cursor), transaction });
+    }
   }
 }

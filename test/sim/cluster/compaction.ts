@@ -11,6 +11,7 @@ import { COMPACTED, type KeyedRecord, keyedRecordAt } from "./compacted-ledger.t
 import type { ClusterNode } from "./node.ts";
 import { withHistory } from "./packs.ts";
 import type { ClusterPlan } from "./plan.ts";
+import { isAborted, stableEndOf } from "./readable.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const PARTITIONS = 2;
@@ -207,14 +208,23 @@ export class CompactedCalls {
     }
     const records = compacted.recordsOf(partition);
     claim(floor <= compacted.floor(partition), `${where} begins at ${floor}`);
-    const last = new Map(records.map(({ key }, offset) => [key, offset]));
+    const stable = records.slice(0, stableEndOf(records));
+    claim(end <= stable.length, `${where} ends at ${end}, behind an open transaction`);
+    const last = new Map(
+      stable.flatMap((record, at) => (isAborted(record) ? [] : [[record.key, at]])),
+    );
+    const lastShown = stable.findLastIndex((record) => !isAborted(record));
     for (const [offset, { key, value }] of records.slice(0, end).entries()) {
       if (offset < floor) continue;
       const read = found.get(offset);
+      if (isAborted(records[offset])) {
+        claim(read === undefined, `${where} shows ${offset}, which is aborted`);
+        continue;
+      }
       const lastOffset = last.get(key) ?? -1;
       if (read === undefined) {
         const isPurged =
-          value === null && offset < Math.min(compacted.purgeTo(partition), records.length - 1);
+          value === null && offset < Math.min(compacted.purgeTo(partition), lastShown);
         claim(lastOffset > offset || isPurged, `${where} has lost ${key} at ${offset}`);
         this.holes += 1;
         continue;
@@ -260,12 +270,13 @@ export class CompactedCalls {
           isDone = false;
           continue;
         }
-        const values = valuesOf(records.slice(floor));
+        const shown = records.slice(floor).filter((record) => !isAborted(record));
+        const values = valuesOf(shown);
         claim(
           Bun.deepEquals(valuesOf(found.values()), values),
           `A replay of partition ${partition} at ${node.id} gives other values than were written`,
         );
-        const endsWithTombstone = length > floor && records.at(-1)?.value === null;
+        const endsWithTombstone = shown.at(-1)?.value === null;
         if (!ledger.compacted.isCompacted || found.size === values.size + Number(endsWithTombstone))
           continue;
         isDone = false;

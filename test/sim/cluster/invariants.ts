@@ -12,6 +12,8 @@ export class Invariants {
   /** The id of the leader of each Raft term. */
   readonly #leaders = new Map<number, string>();
   #newestTerm = 0;
+  /** The index at which the stable ends of each replica were last checked. */
+  readonly #checked = new WeakMap<object, number>();
 
   constructor(world: ClusterWorld) {
     this.#world = world;
@@ -59,6 +61,14 @@ export class Invariants {
     if (replica === undefined) return;
     this.#order(node);
     this.#world.budgets.look(node);
+    const { ledger } = this.#world;
+    if (
+      replica.appliedIndex === ledger.lastIndex &&
+      this.#checked.get(replica) !== ledger.lastIndex
+    ) {
+      this.#checked.set(replica, ledger.lastIndex);
+      ledger.transactions.check(node.id, replica.state);
+    }
     // A correct leader writes only valid changes of the key-value store to the log.
     claim(
       replica.kv.irregularChanges === 0,

@@ -2,13 +2,13 @@
 // once at its offset, the same on every node, and the history of the clients must be linearizable.
 
 import { checkHistory, type Operation } from "../../support/judge/history.ts";
-import { recordsOf } from "../settle.ts";
 import { claim } from "../shadow.ts";
 import { searchByTime } from "./cold-reads.ts";
 import type { LedgerPartition } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
 import type { Produce } from "./operations.ts";
 import { copiesOf } from "./queues.ts";
+import { checkedRead } from "./readable.ts";
 import type { ClusterWorld } from "./world.ts";
 
 /** Checks that a cluster simulation kept all acknowledged writes, and that the clients' history is linearizable. */
@@ -78,6 +78,7 @@ export function checkNode(world: ClusterWorld, node: ClusterNode): boolean {
     if (world.wait(node, searchByTime(node, topic, timeMs)) !== true) return false;
     if (ledger.lastIndex !== lastIndex) return false;
   }
+  if (!node.hasRot) ledger.transactions.checkExport(node.id, node.disk.files);
   return true;
 }
 
@@ -104,7 +105,7 @@ function readWhole(
         found.startOffset === known.floor && found.nextOffset === known.records.length,
         `${where} is ${found.startOffset}-${found.nextOffset}, not ${known.floor}-${known.records.length}`,
       );
-      return recordsOf(found.slices, from);
+      return checkedRead(known, found.slices, from, where);
     };
     const records = world.wait(
       node,
@@ -112,18 +113,6 @@ function readWhole(
     );
     if (records === undefined) return false;
     claim(records.length > 0, `${where} ends at ${offset} of ${known.records.length}`);
-    for (const { offset: at, value, key } of records) {
-      const agreed = known.records[at];
-      const cursor = {
-        bytes: key ?? value,
-        keyStart: key === undefined ? -1 : 0,
-        keyEnd: key?.length ?? -1,
-      };
-      claim(
-        agreed?.produce.isRecord(agreed.place, value, cursor) === true,
-        `${where} has at ${at} not what produce ${agreed?.produce.id} put there`,
-      );
-    }
     offset += records.length;
   }
   return true;

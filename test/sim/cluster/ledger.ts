@@ -22,6 +22,8 @@ import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
 import type { Produce } from "./operations.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
+import type { Verdict } from "./readable.ts";
+import { TransactionLedger } from "./transaction-ledger.ts";
 
 /** A log entry that at least one node has applied. */
 export interface LedgerEntry {
@@ -38,6 +40,7 @@ export interface LedgerRecord {
   readonly timeMs: number;
   /** The work queue for which a redrive has appended this copy of the record. */
   readonly copiedFor?: string;
+  readonly transaction?: Verdict | undefined;
 }
 
 export interface LedgerPartition {
@@ -83,8 +86,7 @@ export class Ledger {
   records = 0;
   /** Each is called with the state after each new entry. */
   readonly onEntry: ((index: number, state: TopicsState) => void)[] = [];
-  /** Called with each position of a Kafka client, and the index of its entry. */
-  onPosition: (group: string, offset: number, index: number) => void = () => undefined;
+  readonly transactions: TransactionLedger = new TransactionLedger(this);
   /** Id of the in-memory topic, which is not in `topics`. */
   rocketId: number | undefined;
   /** Id of the dead-letter topic of the work queues. `topics` does not contain it. */
@@ -98,7 +100,7 @@ export class Ledger {
   /** The state that the production code makes of the committed entries. */
   readonly state = new TopicsState();
   /** The compacted topic, which is not in `topics`. */
-  readonly compacted = new CompactedLedger(this.state);
+  readonly compacted = new CompactedLedger(this.state, (number) => this.transactions.wrote(number));
   readonly kv = new KvState();
   readonly #applier = new Applier(this.state, this.kv, 0);
   readonly #commands = new CommandCursor();
@@ -149,6 +151,7 @@ export class Ledger {
     const copy = bytes.slice(at, at + header.bytes);
     applyFirst.call(this.#applier, copy, viewOf(copy), 0, header);
     if (header.kind === ENTRY_KIND.commands) this.#take(copy, header);
+    this.transactions.entryEnds(index, this.state);
     for (const observe of this.onEntry) observe(index, this.state);
   }
 
@@ -270,7 +273,9 @@ export class Ledger {
         produce.isRecord(place, value, cursor),
         `Produce ${produce.id} has other bytes at ${known.records.length} of ${where}`,
       );
-      known.records.push({ produce, place, timeMs });
+      const transaction =
+        produce.transaction && this.transactions.wrote(produce.transaction.number);
+      known.records.push({ produce, place, timeMs, transaction });
       this.records += 1;
       place += 1;
     }
@@ -334,7 +339,7 @@ export class Ledger {
     this.#forget(commands);
     this.#commit(commands);
     const group = decodeText(commands.bytes.subarray(commands.groupStart, commands.bodyEnd));
-    this.onPosition(group, commands.committedOffset, index);
+    this.transactions.positioned(group, commands.committedOffset, index);
   }
 
   #forget(commands: CommandCursor): void {

@@ -15,6 +15,7 @@ import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { claim } from "../shadow.ts";
 import { plantClusterBug, plantedDisk } from "./planted.ts";
+import { TRANSACTION_WAITERS } from "./transactors.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -252,17 +253,21 @@ export class ClusterNode {
           const outcome = { firstOffset, count, partition, raftIndex, synced, duplicate };
           const { generation } = this;
           this.#world.judge(this, () =>
-            waiter < 0
-              ? producers.produced(waiter, outcome)
-              : clients.produced(this, generation, waiter, outcome),
+            waiter <= TRANSACTION_WAITERS
+              ? this.#world.transactors?.answered(waiter, outcome)
+              : waiter < 0
+                ? producers.produced(waiter, outcome)
+                : clients.produced(this, generation, waiter, outcome),
           );
         },
         refused: (waiter, refusal) => {
           const { generation } = this;
           this.#world.judge(this, () =>
-            waiter < 0
-              ? producers.refused(waiter, refusal)
-              : clients.refused(this, generation, waiter, refusal),
+            waiter <= TRANSACTION_WAITERS
+              ? this.#world.transactors?.answered(waiter, refusal)
+              : waiter < 0
+                ? producers.refused(waiter, refusal)
+                : clients.refused(this, generation, waiter, refusal),
           );
         },
       },

@@ -30,6 +30,8 @@ export class Produce {
   readonly ack: Ack;
   /** Milliseconds by which work queues delay the delivery of this request's records; 0: no delay. */
   readonly delayMs: number;
+  /** Set if the records belong to a transaction of Kafka's. */
+  transaction: { readonly number: number } | undefined;
   /** Whether a simulated client still waits for the reply to this produce request. */
   isOpen = false;
   /** Outcome of the produce request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */

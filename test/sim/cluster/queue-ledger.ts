@@ -58,7 +58,8 @@ const jobOf = (
 
 /** Whether a queue must hand out a record. */
 const isFor = ({ group }: LedgerQueue, record: LedgerRecord | undefined): boolean =>
-  (record?.copiedFor ?? group) === group;
+  (record?.copiedFor ?? group) === group &&
+  (record?.transaction?.state ?? "committed") === "committed";
 
 /** The expected state of all work queues, according to the committed log entries. */
 export class QueueLedger {
@@ -139,7 +140,10 @@ export class QueueLedger {
     const what = `Message ${name} of queue ${queue.id}`;
     const before = queue.held.get(name);
     const record = queue.topic.partitions[command.partition]?.records[messageOffsetOf(command)];
-    claim(record !== undefined && isFor(queue, record), `${what} is a copy for another queue`);
+    claim(
+      record !== undefined && isFor(queue, record),
+      `${what} is a copy for another queue, or not committed`,
+    );
     if (command.kind === COMMAND.messageHeld && queue.settled.delete(name)) {
       const letter = this.#takeLetter(jobOf(queue.topic.name, queue.group, record));
       claim(letter !== undefined, `${what} comes back at ${header.index} without a dead letter`);

@@ -1,30 +1,40 @@
-// Simulated transactional producers of Kafka. Each transaction has some batches and the position of a group. All of them must
-// be in one log entry or in none, once, and as the producer was told. A producer repeats unanswered requests, sends its batches
-// to a node that may no longer lead, and sometimes restarts in the middle of a transaction.
+// Simulated transactional producers of Kafka, of both versions of the protocol. Each transaction has some batches and the position
+// of a group. A producer repeats unanswered requests, sends them to nodes that may no longer lead, and sometimes restarts in the
+// middle of a transaction. Some requests arrive long after it has given up on them.
 
 import type { Broker, TransactionError, Transactor } from "../../../src/broker/mod.ts";
+import { encodeText } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { fail, type Result } from "../../../src/lib/result.ts";
+import { fail, type Result, succeed } from "../../../src/lib/result.ts";
+import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { putRecord, recordSize } from "../../../src/model/record.ts";
+import { encodeHeaders, putRecord, recordSize, traitsOf } from "../../../src/model/record.ts";
+import type { ProducerEpoch } from "../../../src/model/transactional-id.ts";
 import { claim } from "../shadow.ts";
+import { COMPACTED, TRANSACTION_HEADER } from "./compacted-ledger.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
 import { Produce } from "./operations.ts";
+import type { Transaction } from "./transaction-ledger.ts";
 import type { ClusterWorld } from "./world.ts";
+
+/** The waiters of transactional batches count down from here. */
+export const TRANSACTION_WAITERS = -(2 ** 24);
 
 const NEVER = Number.POSITIVE_INFINITY;
 const PAUSE_MS_MAX = 600;
 const NO_BYTES = new Uint8Array(0);
-/** A request with one of these errors is sent again, to any node. */
+/** A request with one of these errors is sent again, on a new connection to any node. */
 const REPEATED = [
   "notCoordinator",
   "coordinatorLoading",
+  "connectionTooOld",
   "redirect_to_leader",
   "not_leader",
   "not_ready",
   "no_quorum",
+  "timeout",
 ];
 
 type Answer = Result<unknown, TransactionError | string>;
@@ -32,11 +42,20 @@ type Answer = Result<unknown, TransactionError | string>;
 /** One request. Batches have a connection of their own. */
 interface Request {
   readonly name: "init" | "open" | "batch" | "position" | "commit" | "abort";
-  send(broker: Broker): Promise<Answer>;
+  /** Whether the protocol is safe against a late copy of it. */
+  readonly mayBeLate: boolean;
+  send(broker: Broker, connectedMs: number): Promise<Answer>;
 }
 
 /** The life of a producer: it yields requests, or milliseconds to wait, and gets their answers. */
 type Script<T = void> = Generator<Request | number, T, Answer>;
+
+interface Connection {
+  readonly node: ClusterNode;
+  readonly startNumber: number;
+  /** By the node's clock; undefined until the node has accepted it. */
+  connectedMs?: number;
+}
 
 interface Client {
   nextMs: number;
@@ -44,53 +63,43 @@ interface Client {
   request: Request | number | undefined;
   /** Counts the sendings. Only the answer to the last one is read. */
   attempt: number;
-  readonly targets: Map<boolean, ClusterNode>;
+  /** By whether it is for batches. */
+  readonly connections: Map<boolean, Connection>;
+  /** Requests that are held up on connections that it has left. */
+  readonly late: (() => void)[];
 }
 
 /** A producer in one epoch. */
 interface Run {
   readonly sender: Transactor;
+  readonly timeoutMs: number;
   readonly sequences: Map<string, number>;
+  /** Whether a repeated InitProducerId may still arrive, and fence it. */
+  readonly mayBeFenced: boolean;
   /** A batch of its last committed transaction. */
-  committed?: EncodedBatch | undefined;
+  committed?: Request | undefined;
 }
 
-interface Transaction {
-  /** Also the offset that it commits. */
-  readonly number: number;
-  readonly produces: Produce[];
-  isCommitSent: boolean;
-  /** The index of the entry with its position. */
-  positionIndex?: number;
-  isAborted?: boolean;
-}
-
-/** Runs and checks transactions. */
+/** Runs transactions, and checks what their producers are told. */
 export class Transactors {
-  /** Numbers of transactions: committed, aborted, and those among the aborted that the leader had lost. */
-  readonly counts = { committed: 0, aborted: 0, lost: 0 };
+  /** Numbers of transactions: committed, aborted, and committed by another leader than the one that began them; and of late requests. */
+  readonly counts = { committed: 0, aborted: 0, carried: 0, late: 0 };
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #clients: Client[];
-  readonly #all: Transaction[] = [];
+  readonly #waiters: ((answer: Answer) => void)[] = [];
 
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
     this.#prng = prng;
     this.#clients = Array.from({ length: 1 + prng.below(3) }, (_, i) => ({
       nextMs: prng.below(500),
-      script: this.#live(`txn-${i}`),
+      script: this.#live(i),
       request: undefined,
       attempt: 0,
-      targets: new Map(),
+      connections: new Map(),
+      late: [],
     }));
-    world.ledger.onPosition = (group, offset, index) => {
-      const one = group.startsWith("txn-") ? this.#all[offset] : undefined;
-      if (one === undefined) return;
-      claim(one.positionIndex === undefined, `Transaction ${offset} is committed twice`);
-      claim(one.isCommitSent && !one.isAborted, `Transaction ${offset} is committed unasked`);
-      one.positionIndex = index;
-    };
   }
 
   get nextMs(): number {
@@ -107,14 +116,18 @@ export class Transactors {
     const world = this.#world;
     const client = this.#clients.find(({ nextMs }) => nextMs <= world.now);
     if (client === undefined) return;
-    const { request, targets } = client;
+    const { request, connections, late } = client;
+    if (this.#prng.chance(0.2)) late.shift()?.();
     if (typeof request !== "object") {
       this.#proceed(client, fail("waited"));
       return;
     }
     const isBatch = request.name === "batch";
-    const node = targets.get(isBatch) ?? this.#any(world.nodes);
-    targets.delete(isBatch);
+    const old = connections.get(isBatch);
+    const node = old?.node ?? this.#any(world.nodes);
+    const { startNumber } = node;
+    const connection = old?.startNumber === startNumber ? old : { node, startNumber };
+    connections.delete(isBatch);
     const attempt = ++client.attempt;
     client.nextMs = world.now + (node.broker === undefined ? 20 : world.plan.timeoutMs);
     const take = (answer: Answer): void => {
@@ -122,17 +135,36 @@ export class Transactors {
       if (client.attempt !== attempt) return;
       client.attempt += 1;
       client.nextMs = world.now + 1 + this.#prng.below(40);
-      if (!answer.ok && REPEATED.includes(answer.error)) return;
-      targets.set(isBatch, node);
       // One answer in ten is lost on its way.
-      if (this.#prng.chance(0.9)) this.#proceed(client, answer);
+      if ((!answer.ok && REPEATED.includes(answer.error)) || this.#prng.chance(0.1)) return;
+      connections.set(isBatch, connection);
+      this.#proceed(client, answer);
+    };
+    const accept = (): number | undefined => {
+      if (node.startNumber !== startNumber) return undefined;
+      connection.connectedMs ??= node.replica?.clock.monotonicMs() ?? 0;
+      return connection.connectedMs;
     };
     const hand = (): void =>
       world.guard(node, () => {
-        if (node.broker !== undefined) world.later(node, request.send(node.broker), take);
+        const connectedMs = accept();
+        if (node.isPaused) node.deferred.push(hand);
+        else if (node.broker !== undefined && connectedMs !== undefined)
+          world.later(node, request.send(node.broker, connectedMs), take);
       });
-    if (node.isPaused) node.deferred.push(hand);
+    if (request.mayBeLate && !node.isPaused && this.#prng.chance(0.1)) {
+      accept();
+      late.push(hand);
+      this.counts.late += 1;
+      client.nextMs = world.now + 20;
+    } else if (node.isPaused) node.deferred.push(hand);
     else hand();
+  }
+
+  /** Takes the outcome of a batch that went into the log. */
+  answered(waiter: number, outcome: { readonly firstOffset: number } | Refusal): void {
+    const answer = "code" in outcome ? fail(outcome.code) : succeed(outcome.firstOffset);
+    this.#waiters[TRANSACTION_WAITERS - waiter]?.(answer);
   }
 
   #proceed(client: Client, answer: Answer): void {
@@ -146,78 +178,129 @@ export class Transactors {
     return items[this.#prng.below(items.length)] as T;
   }
 
-  *#live(id: string): Script {
+  #freshId(): number {
+    return this.#prng.u32() * 2 ** 21 + 1000;
+  }
+
+  *#live(number: number): Script {
     const { clients, ledger } = this.#world;
     let run: Run | undefined;
     while (!clients.isClosing) {
       yield 1 + this.#prng.below(PAUSE_MS_MAX);
       const topics = [...ledger.topics.values()].filter(({ isAlive }) => isAlive);
       if (topics.length === 0 || ledger.featureLevel < FEATURE.kafka) continue;
-      run ??= yield* this.#init(id);
-      const one: Transaction = { number: this.#all.length, produces: [], isCommitSent: false };
-      this.#all.push(one);
-      const told = yield* this.#transact(run, one, topics);
-      // The next epoch ends a transaction that a restart has left behind.
-      if (told === undefined) run = yield* this.#init(id);
-      this.#judge(one, told);
+      run ??= yield* this.#init(number);
+      const one = ledger.transactions.begin(run.sender);
+      const ended: { isCommitted: boolean; next: Run } | undefined = yield* this.#transact(
+        run,
+        one,
+        topics,
+      );
+      // The next epoch ends a transaction that a restart or an error has left behind.
+      run = ended?.next ?? (yield* this.#init(number));
+      ledger.transactions.judge(one, ended?.isCommitted ?? false);
+      this.counts[ended?.isCommitted === true ? "committed" : "aborted"] += 1;
+      for (const produce of one.produces)
+        if (produce.fate === "open") clients.ended(produce, { kind: "unknown" });
     }
+    // A late request may have opened a transaction.
+    if (run !== undefined) yield* this.#init(number);
   }
 
-  *#init(id: string): Script<Run> {
-    const sender = { id, scope: "", producerId: -1, epoch: -1 };
+  *#init(number: number): Script<Run> {
+    const id = `txn-${number}`;
+    const isVersionTwo =
+      this.#world.ledger.featureLevel >= FEATURE.loggedTransactions && this.#prng.chance(0.5);
+    const sender = { id, scope: "", producerId: -1, epoch: -1, connectedMs: 0, isVersionTwo };
     const timeoutMs = this.#any([300, 60_000, 60_000]);
-    const freshId = this.#prng.u32() * 2 ** 21 + 1000;
+    const freshId = this.#freshId();
+    const before = this.#clients[number]?.attempt ?? 0;
     const answer = yield {
       name: "init",
+      mayBeLate: false,
       send: (broker) => broker.kafkaTransactions.init(sender, timeoutMs, freshId),
     };
     claim(answer.ok, `${id} gets no epoch: ${JSON.stringify(answer)}`);
     const { producerId, epoch } = answer.value as Transactor;
-    return { sender: { ...sender, producerId, epoch }, sequences: new Map() };
+    const mayBeFenced = this.#clients[number]?.attempt !== before + 2;
+    return {
+      sender: { ...sender, producerId, epoch },
+      timeoutMs,
+      mayBeFenced,
+      sequences: new Map(),
+    };
   }
 
-  /** Returns whether the producer was told that the transaction is committed; undefined if it has restarted. */
-  *#transact(run: Run, one: Transaction, topics: LedgerTopic[]): Script<boolean | undefined> {
+  /** Returns what the producer was told at the end, and how it goes on; undefined if it must take its id again. */
+  *#transact(
+    run: Run,
+    one: Transaction,
+    topics: LedgerTopic[],
+  ): Script<{ isCommitted: boolean; next: Run } | undefined> {
     const { sender } = run;
-    const end = (isCommit: boolean): Request => ({
-      name: isCommit ? "commit" : "abort",
-      send: (broker) => broker.kafkaTransactions.end(sender, isCommit),
-    });
-    let answer = yield { name: "open", send: (broker) => broker.kafkaTransactions.open(sender) };
-    if (answer.ok && run.committed !== undefined && this.#prng.chance(0.2))
-      yield staging(sender, run.committed);
-    let batch: EncodedBatch | undefined;
+    const { ledger } = this.#world;
+    const isLogged = ledger.featureLevel >= FEATURE.loggedTransactions;
+    const began = { nowMs: this.#world.now, entry: ledger.at(ledger.lastIndex) };
+    let answer: Answer = succeed(undefined);
+    if (!sender.isVersionTwo)
+      answer = yield {
+        name: "open",
+        mayBeLate: false,
+        send: (broker, connectedMs) => broker.kafkaTransactions.open({ ...sender, connectedMs }),
+      };
+    if (answer.ok && run.committed !== undefined && this.#prng.chance(0.2)) yield run.committed;
+    let batch: Request | undefined;
     for (let left = this.#prng.below(5); answer.ok && left > 0; left--) {
-      batch = this.#newBatch(run, one, this.#any(topics));
-      answer = yield staging(sender, batch);
+      const isKeyed = ledger.compacted.id !== undefined && this.#prng.chance(0.4);
+      batch = isKeyed ? this.#keyed(run, one) : this.#batch(run, one, this.#any(topics));
+      answer = yield batch;
+      if (this.#prng.chance(0.15)) yield 1 + this.#prng.below(PAUSE_MS_MAX);
     }
-    if (answer.ok) answer = yield positioning(sender, this.#any(topics), one.number);
-    if (this.#prng.chance(0.05)) return undefined;
-    if (answer.ok && this.#prng.chance(0.85)) {
-      one.isCommitSent = true;
-      answer = yield end(true);
-      if (answer.ok) run.committed = batch;
-      if (answer.ok) return true;
-    }
+    one.positioned = this.#any(topics);
+    if (answer.ok) answer = yield positioning(sender, one.positioned, one.number);
     const error = answer.ok ? "" : answer.error;
-    claim(!/^invalid[PT]|^outOfOrder/.test(error), `Transaction ${one.number} gets ${error}`);
-    if (error === "unknownProducerId") this.counts.lost += 1;
-    answer = yield end(false);
-    claim(answer.ok, `Transaction ${one.number} cannot be aborted: ${JSON.stringify(answer)}`);
-    return false;
+    claim(
+      !/^invalid[PT]|^outOfOrder|^out_of_seq/.test(error),
+      `Transaction ${one.number} gets ${error}`,
+    );
+    if (!answer.ok || this.#prng.chance(0.05)) return undefined;
+    const isCommitted = this.#prng.chance(0.75);
+    one.isCommitSent = isCommitted;
+    const freshId = this.#freshId();
+    answer = yield {
+      name: isCommitted ? "commit" : "abort",
+      mayBeLate: isLogged,
+      send: (broker, connectedMs) =>
+        broker.kafkaTransactions.end({ ...sender, connectedMs }, isCommitted, freshId),
+    };
+    const last = ledger.at(ledger.lastIndex);
+    if (!answer.ok) {
+      const logMs = (last?.timestampMs ?? 0) - (began.entry?.timestampMs ?? 0);
+      const isOverdue = 1.1 * Math.max(logMs, this.#world.now - began.nowMs) >= run.timeoutMs;
+      claim(
+        !isLogged || (answer.error === "producerFenced" && (isOverdue || run.mayBeFenced)),
+        `Transaction ${one.number} cannot end: ${answer.error}`,
+      );
+      return undefined;
+    }
+    if (isCommitted && last?.term !== began.entry?.term) this.counts.carried += 1;
+    if (!sender.isVersionTwo)
+      return { isCommitted, next: { ...run, committed: isCommitted ? batch : undefined } };
+    const { producerId, epoch } = answer.value as ProducerEpoch;
+    const next = { ...run, sender: { ...sender, producerId, epoch }, sequences: new Map() };
+    return { isCommitted, next };
   }
 
-  #newBatch({ sender, sequences }: Run, one: Transaction, topic: LedgerTopic): EncodedBatch {
+  #batch(run: Run, one: Transaction, topic: LedgerTopic): Request {
     const { clients, plan, trace } = this.#world;
     const partition = this.#prng.below(topic.partitions.length);
-    const count = 1 + this.#prng.below(3);
-    const bytesMax = Math.min(200, plan.valueBytesMax);
+    const bytesMax = Math.min(this.#any([200, 2000]), plan.valueBytesMax);
     const produce = new Produce({
       id: clients.produces.length + 1,
       topicId: topic.id,
       topic: topic.name,
       asked: partition,
-      sizes: Array.from({ length: count }, () => 8 + this.#prng.below(bytesMax)),
+      sizes: Array.from({ length: 1 + this.#prng.below(3) }, () => 8 + this.#prng.below(bytesMax)),
       hasKey: false,
       idempotencyKey: undefined,
       rival: undefined,
@@ -226,57 +309,82 @@ export class Transactors {
       delayMs: 0,
     });
     produce.calledAt = trace.step;
+    produce.transaction = one;
     clients.produces.push(produce);
     one.produces.push(produce);
-    const { sizes } = produce;
-    const body = new Uint8Array(sizes.reduce((sum, size) => sum + recordSize(-1, -1, size), 0));
-    sizes.reduce(
-      (at, size, place) => putRecord(body, at, undefined, undefined, produce.value(place), 0, size),
-      0,
+    const records = produce.sizes.map((_, place) =>
+      recordOf(undefined, undefined, produce.value(place)),
     );
-    const sequence = sequences.get(`${topic.id} ${partition}`) ?? 0;
-    sequences.set(`${topic.id} ${partition}`, sequence + count);
-    const { producerId, epoch } = sender;
-    const fields = { topicId: topic.id, partition, body, count, producerId, epoch, sequence };
-    return { ...emptyEncodedBatch(), ...fields };
+    return this.#writing(run, topic.id, partition, records, (firstOffset) => {
+      if (produce.fate !== "stored") produce.returnedAt = trace.step;
+      produce.fate = "stored";
+      produce.said = { partition, firstOffset };
+      produce.checkStored();
+    });
   }
 
-  /** Checks an ended transaction. The ledger then sees to it that no part of an aborted one is stored later. */
-  #judge(one: Transaction, told: boolean | undefined): void {
-    const { number, positionIndex, produces } = one;
-    const isCommitted = positionIndex !== undefined;
-    claim(isCommitted === (told ?? false), `Transaction ${number} is not as told: ${told}`);
-    one.isAborted = !isCommitted;
-    this.counts[isCommitted ? "committed" : "aborted"] += 1;
-    for (const produce of produces) {
-      claim(
-        produce.stored?.index === positionIndex,
-        `Transaction ${number} has its position in entry ${positionIndex}, and produce ${produce.id} in ${produce.stored?.index}`,
-      );
-      produce.fate = isCommitted ? "stored" : "refused";
-      produce.said = produce.stored;
-      produce.returnedAt = this.#world.trace.step;
-    }
+  /** A value or a tombstone for a key of the compacted topic that other clients use too. */
+  #keyed(run: Run, one: Transaction): Request {
+    const { compacted } = this.#world.ledger;
+    const partition = this.#prng.below(2);
+    const records = compacted.recordsOf(partition);
+    const { key } = this.#any([{ key: COMPACTED }, ...records.slice(-20)]);
+    const value = this.#prng.chance(0.3) ? null : encodeText(`t${one.number}`.padEnd(99, "."));
+    const headers = encodeHeaders([[TRANSACTION_HEADER, `${one.number}`]]);
+    const record = recordOf(encodeText(key), headers, value);
+    return this.#writing(run, compacted.id ?? 0, partition, [record], (offset) =>
+      claim(records[offset]?.transaction === one, `Transaction ${one.number} is not at ${offset}`),
+    );
+  }
+
+  #writing(
+    { sender, sequences }: Run,
+    topicId: number,
+    partition: number,
+    records: readonly Uint8Array[],
+    stored: (firstOffset: number) => void,
+  ): Request {
+    const { producerId, epoch } = sender;
+    const sequence = sequences.get(`${topicId} ${partition}`) ?? 0;
+    sequences.set(`${topicId} ${partition}`, sequence + records.length);
+    const body = Buffer.concat(records);
+    const fields = { topicId, partition, body, count: records.length, producerId, epoch, sequence };
+    const send = async (broker: Broker): Promise<Answer> => {
+      const batch: EncodedBatch = { ...emptyEncodedBatch(), ...fields };
+      const decided = broker.kafkaTransactions.admit(sender, batch, 0);
+      if (decided instanceof Promise) return decided;
+      const { promise, resolve } = Promise.withResolvers<Answer>();
+      const waiter = TRANSACTION_WAITERS - this.#waiters.push(resolve) + 1;
+      const refusal = decided ?? broker.produceEncoded(waiter, batch);
+      const answer = refusal === undefined ? await promise : fail(refusal.code);
+      if (answer.ok) stored(answer.value as number);
+      return answer;
+    };
+    return { name: "batch", mayBeLate: sender.isVersionTwo, send };
   }
 }
 
-const staging = (sender: Transactor, batch: EncodedBatch): Request => ({
-  name: "batch",
-  send(broker) {
-    const staged = broker.kafkaTransactions.stage(sender, batch, 0);
-    return staged instanceof Promise ? staged : Promise.resolve(fail(staged.code));
-  },
-});
+function recordOf(
+  key: Uint8Array | undefined,
+  headers: Uint8Array | undefined,
+  value: Uint8Array | null,
+): Uint8Array {
+  const traits = traitsOf(value === null, false, -1);
+  const { length } = value ?? NO_BYTES;
+  const bytes = new Uint8Array(64 + recordSize(key?.length ?? -1, headers?.length ?? -1, length));
+  return bytes.subarray(0, putRecord(bytes, 0, key, headers, value ?? NO_BYTES, 0, length, traits));
+}
 
 const positioning = (sender: Transactor, { name }: LedgerTopic, offset: number): Request => ({
   name: "position",
+  mayBeLate: sender.isVersionTwo,
   async send(broker) {
     const caller = { group: sender.id, generation: -1, memberId: "", instanceId: undefined };
     const position = { topic: name, partition: 0, nextOffset: offset + 1 };
-    const staged = await broker.kafkaTransactions.stagePositions(sender, caller, [
+    const added = await broker.kafkaTransactions.addPositions(sender, caller, [
       { ...position, leaderEpoch: -1, metadata: NO_BYTES },
     ]);
-    const error = staged.ok ? staged.value[0] : undefined;
-    return error === undefined ? staged : fail(error);
+    const error = added.ok ? added.value[0] : undefined;
+    return error === undefined ? added : fail(error);
   },
 });

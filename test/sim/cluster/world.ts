@@ -451,6 +451,11 @@ export class ClusterWorld {
     this.until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
     this.until(() => this.producers.isIdle, SETTLE_MS_MAX, "A producer gets no answer");
     this.until(() => this.transactors?.isIdle ?? true, SETTLE_MS_MAX, "A transaction never ends");
+    this.until(
+      () => this.ledger.transactions.isAtRest,
+      SETTLE_MS_MAX,
+      "A transaction stays in the state",
+    );
     const isDrained = (): boolean => this.clients.queues.isDrained();
     this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
   }

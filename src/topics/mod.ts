@@ -43,5 +43,11 @@ export {
   type TopicRequest,
   topicExists,
 } from "./topic-request.ts";
-export { abortedCountOf, type LoggedTransaction, nameOfPlace } from "./transactions.ts";
+export {
+  abortedCountOf,
+  type LoggedTransaction,
+  nameOfPlace,
+  recordCountOf,
+  recordTotalOf,
+} from "./transactions.ts";
 export type { TopicsTuning } from "./tuning.ts";

@@ -15,6 +15,8 @@ export class Ranges {
   size = 0;
   #rows = new Float64Array(2 * FIELDS);
   #used = 0;
+  /** For the first rows, the number of aborted offsets up to the end of each. Filled on demand. */
+  readonly #abortedSums: number[] = [];
   readonly #transactions: ReadonlyMap<number, unknown>;
 
   /** @param transactions Those that are open or committed. The ranges of all others are aborted. */
@@ -23,7 +25,7 @@ export class Ranges {
   }
 
   get memoryBytes(): number {
-    return this.#rows.byteLength;
+    return this.#rows.byteLength + 8 * this.#abortedSums.length;
   }
 
   /** The first offset of the oldest open transaction; `Infinity` without one. */
@@ -68,11 +70,29 @@ export class Ranges {
     return behind;
   }
 
+  /** The number of aborted offsets below an offset, which must not be beyond the stable end. */
+  abortedBelow(offset: number): number {
+    const sums = this.#abortedSums;
+    const rows = this.#rowOf(offset);
+    while (sums.length < rows) sums.push((sums.at(-1) ?? 0) + this.#abortedIn(sums.length));
+    return rows === 0 ? 0 : (sums[rows - 2] ?? 0) + this.#abortedIn(rows - 1, offset);
+  }
+
+  #abortedIn(row: number, to = Infinity): number {
+    const { first, next, number } = this.#rangeAt(row);
+    return number === REMOVED || this.#transactions.has(number) ? 0 : Math.min(next, to) - first;
+  }
+
+  #dropSumsFrom(row: number): void {
+    this.#abortedSums.length = Math.min(row, this.#abortedSums.length);
+  }
+
   /** Adds a range, or replaces the one with its first offset. Returns the one that it replaces. */
   set({ first, next, number }: TransactionRange): TransactionRange | undefined {
     const row = this.#rowOf(first);
     const isKnown = row < this.#used && this.#rows[row * FIELDS] === first;
     const old = isKnown ? this.#rangeAt(row) : undefined;
+    this.#dropSumsFrom(row);
     if (!isKnown) {
       if (this.#used * FIELDS === this.#rows.length) this.#resize(2 * this.#used);
       this.#rows.copyWithin((row + 1) * FIELDS, row * FIELDS, this.#used * FIELDS);
@@ -91,6 +111,7 @@ export class Ranges {
     if (old?.first !== first || old.number === REMOVED) return undefined;
     this.#rows[row * FIELDS + 2] = REMOVED;
     this.size -= 1;
+    this.#dropSumsFrom(row);
     if (2 * this.size < this.#used) this.#compact();
     return old;
   }
@@ -101,6 +122,7 @@ export class Ranges {
     for (let at = 0; at < this.#used * FIELDS; at += FIELDS)
       if (rows[at + 2] !== REMOVED) rows.copyWithin(kept++ * FIELDS, at, at + FIELDS);
     this.#used = kept;
+    this.#dropSumsFrom(0);
     this.#resize(2 * kept + 2);
   }
 

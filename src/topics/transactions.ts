@@ -41,13 +41,25 @@ export function renewStableEnd(topic: Topic, partition: number): void {
   topic.nextOffset[partition] = Math.min(topic.writtenOffset[partition] ?? 0, openFrom);
 }
 
-/** The number of offsets of a partition from `from` up to `to` that belong to aborted transactions. */
+/** The number of offsets of a partition from `from` up to `to`, and below its stable end, that belong to aborted transactions. */
 export function abortedCountOf(topic: Topic, partition: number, from: number, to: number): number {
-  let count = 0;
-  for (const [first, next] of topic.ranges.get(partition)?.aborted(from, to) ?? [])
-    count += next - first;
-  return count;
+  const ranges = topic.ranges.get(partition);
+  const end = Math.min(to, topic.nextOffset[partition] ?? 0);
+  return ranges === undefined || from >= end
+    ? 0
+    : ranges.abortedBelow(end) - ranges.abortedBelow(from);
 }
+
+/** The number of readable offsets of a sealed partition from `from` up to `to` that are not aborted. */
+export function recordCountOf(topic: Topic, partition: number, from = 0, to = Infinity): number {
+  const first = Math.max(from, topic.startOffset[partition] ?? 0);
+  const end = Math.min(to, topic.nextOffset[partition] ?? 0);
+  return Math.max(0, end - first) - abortedCountOf(topic, partition, first, end);
+}
+
+/** The `recordCountOf` all partitions of a sealed topic. */
+export const recordTotalOf = (topic: Topic): number =>
+  topic.nextOffset.reduce((sum, _, partition) => sum + recordCountOf(topic, partition), 0);
 
 /** The transactions of all ids, with their ranges and positions. */
 export class TransactionTable {

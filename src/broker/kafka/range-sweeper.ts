@@ -5,6 +5,7 @@ import { putCommand } from "../../model/command-codec.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import { rangeRemoved, transactionRemoved } from "../../model/transaction-commands.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
+import type { Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { COMMAND_RESERVED_BYTES } from "./logged-transactions.ts";
 
@@ -46,12 +47,25 @@ export class RangeSweeper {
     if (clock.monotonicMs() - this.#abortedMs < this.#tuning.retentionPassMs) return;
     for (const topic of transactions.topics())
       for (const [partition, ranges] of topic.ranges) {
-        const floor = Math.max(topic.startOffset[partition] ?? 0, topic.packedEnd[partition] ?? 0);
+        const floor = this.#floorOf(topic, partition);
         for (const { first, next } of ranges.after(0)) {
           if (next > floor) break;
           yield rangeRemoved({ topicId: topic.id, partition }, first);
         }
       }
     this.#abortedMs = clock.monotonicMs();
+  }
+
+  /** The offset below which no aborted range is needed, neither to hide records nor to count them. */
+  #floorOf(topic: Topic, partition: number): number {
+    const start = topic.startOffset[partition] ?? 0;
+    let floor = Math.max(start, topic.packedEnd[partition] ?? 0);
+    // A group that has committed the last record would lag behind a hole at the end for good.
+    for (const [first, next] of topic.ranges.get(partition)?.aborted(start, floor) ?? [])
+      if (next === topic.nextOffset[partition]) floor = first;
+    // A queue would count the holes ahead of it as ready, or as lost.
+    for (const queue of this.#replica.state.queues.all(topic.id))
+      floor = Math.min(floor, queue.nextOf(partition));
+    return floor;
   }
 }

@@ -3,15 +3,15 @@
 
 import { ColdFailure } from "../../model/cold-reads.ts";
 import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
-import { type CopiedRecord, copyOf, plainOf } from "../../model/header-list.ts";
+import { type CopiedRecord, plainOf } from "../../model/header-list.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import type { HeldMessage } from "../../model/queue.ts";
 import { MESSAGE_SETTLED_BYTES, QUEUE_ADVANCED_BYTES, SETTLED } from "../../model/queue-codec.ts";
-import { RecordCursor } from "../../model/record.ts";
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
+import { copiesOf } from "./batch-records.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { ReadRecords } from "./unseen.ts";
@@ -19,7 +19,7 @@ import type { ReadRecords } from "./unseen.ts";
 /** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
 
-/** Reads one record of a partition; undefined when the record was deleted. Rejects when the record is damaged. */
+/** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
 export function readRecord(
   read: ReadRecords,
   topicId: number,
@@ -35,20 +35,7 @@ export function readRecord(
 }
 
 const recordOf = (batch: RecordBatch, offset: number): CopiedRecord | undefined =>
-  recordsOf(batch, offset, 1)[0];
-
-/** Copies up to `max` consecutive records of a read, from `offset` on. */
-export function recordsOf({ slices }: RecordBatch, offset: number, max: number): CopiedRecord[] {
-  const records: CopiedRecord[] = [];
-  const cursor = new RecordCursor();
-  for (const slice of slices) {
-    cursor.open(slice);
-    while (records.length < max && cursor.next()) {
-      if (cursor.offset === offset + records.length) records.push(copyOf(cursor));
-    }
-  }
-  return records;
-}
+  copiesOf(batch, offset, 1).records[0];
 
 /** Why a work queue cannot dead-letter messages, as a machine-readable code. */
 export type DeadLetterTrouble =

@@ -2,7 +2,14 @@
 // remembers those with a delay or a key as if the queue held them. This is not replicated state: it only serves the counts.
 
 import type { HeldMessage } from "../../model/queue.ts";
-import { type MessageTable, type Queue, QueueMessages, type Topic } from "../../topics/mod.ts";
+import {
+  type MessageTable,
+  type Queue,
+  QueueMessages,
+  recordCountOf,
+  type Topic,
+} from "../../topics/mod.ts";
+import type { Stretch } from "./batch-records.ts";
 import type { UnseenRecord } from "./unseen.ts";
 
 /** A time that never comes. */
@@ -47,13 +54,14 @@ export class Foreseen {
     return Math.max(this.#to[partition] ?? 0, this.#positionOf(topic, partition));
   }
 
-  /** Takes note of consecutive records of a partition, from its `unreadOffset` on. */
-  add(partition: number, from: number, records: readonly UnseenRecord[], nowMs: number): void {
+  /** Takes note of the records of a partition, from its `unreadOffset` on. */
+  add(partition: number, stretch: Stretch<UnseenRecord>, nowMs: number): void {
+    const { from, to, offsets, records } = stretch;
     if (this.messages.size === 0) this.#from[partition] = from;
     this.#from[partition] ??= from;
-    this.#to[partition] = from + records.length;
+    this.#to[partition] = to;
     for (const [i, { keyHash, notBeforeMs: readyMs, isForeign }] of records.entries()) {
-      const offset = from + i;
+      const offset = offsets[i] ?? 0;
       if (isForeign === true) {
         this.messages.put({ partition, offset, keyHash, ...ENDLESS });
         this.#foreign += 1;
@@ -72,7 +80,9 @@ export class Foreseen {
       const end = Math.min(to, this.#positionOf(topic, partition));
       let offset = this.#from[partition] ?? end;
       if (this.messages.size === 0) offset = Math.max(offset, end);
+      const ranges = topic.ranges.get(partition);
       for (; offset < end && looks < max; offset++, looks++) {
+        offset = ranges?.abortedTo(offset, end - 1) ?? offset;
         const record = this.messages.find(partition, offset);
         if (record === undefined) continue;
         if (record.leasedUntilMs > 0) this.#foreign -= 1;
@@ -99,9 +109,9 @@ export class Foreseen {
     nowMs: number,
   ): { readonly all: number; readonly waiting: number; readonly unread: number } {
     let [all, unread] = [0, 0];
-    for (const [partition, endOffset] of topic.nextOffset.entries()) {
-      all += endOffset - this.#positionOf(topic, partition);
-      unread += endOffset - this.unreadOffset(topic, partition);
+    for (let partition = 0; partition < topic.partitions; partition++) {
+      all += recordCountOf(topic, partition, this.queue.nextOf(partition));
+      unread += recordCountOf(topic, partition, this.unreadOffset(topic, partition));
     }
     all = Math.max(unread, all - this.#foreign);
     const { leased: standIns, due } = this.messages.counts(nowMs);

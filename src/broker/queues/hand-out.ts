@@ -216,7 +216,10 @@ export class HandOut {
       if (record instanceof Promise && isColdWait(record)) plan.cold ??= record;
       else if (record instanceof Promise) plan.reading = record;
       if (record === undefined || record instanceof Promise) break;
-      if (record.isForeign === true) plan.looks += 1;
+      if (record.holeEnd !== undefined) {
+        offset = Math.min(record.holeEnd, endOffset) - 1;
+        plan.looks += GATHERED_LOOK;
+      } else if (record.isForeign === true) plan.looks += 1;
       else if (this.#gather(queue, partition, record.keyHash, keys, plan))
         plan.looks += GATHERED_LOOK;
       else if (plan.added < room) this.#decide(queue, partition, offset, record, keys, plan);
@@ -297,7 +300,7 @@ export class HandOut {
     changes.added(plan.added);
     for (const message of lost) changes.settle(queue, message, SETTLED.lost);
     for (const [partition, nextOffset] of next)
-      changes.advance(queue, partition, nextOffset, topic.startOffset[partition] ?? 0);
+      changes.advance(queue, partition, nextOffset, topic);
     replica.writes.wantSubmit();
     return messages;
   }

@@ -3,14 +3,13 @@
 import { encodeText } from "../../lib/bytes.ts";
 import { DamagedRecords } from "../../lib/fatal.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
-import { type CopiedRecord, copyOf } from "../../model/header-list.ts";
 import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../model/queue.ts";
-import { RecordCursor } from "../../model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, QueueMessages, Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { copiesOf, type Stretch, type TimedRecord } from "./batch-records.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
 import type { ReadRecords } from "./unseen.ts";
 
@@ -29,9 +28,6 @@ interface JobFacts extends PartitionOffset {
   /** The place of a dead job's letter in the dead-letter topic. */
   readonly letter?: PartitionOffset;
 }
-
-/** A record with the time of its append. */
-type TimedRecord = CopiedRecord & { readonly timestampMs: number };
 
 /** A job with its record, or its letter if it is dead. The record is missing if it is damaged or was just deleted. */
 export type Job = JobFacts & { readonly record: TimedRecord | undefined };
@@ -87,10 +83,11 @@ export class JobSearch {
         const job = describe(isAhead ? foreseen : queue.messages, place, isAhead, nowMs);
         const next = { partition, offset: offset + 1 };
         if (job?.state === state)
-          return this.#records(topic, place, 1).then(([record]) => ({
-            jobs: [{ ...job, record }],
-            next,
-          }));
+          return this.#records(topic, place, 1).then(({ records: [record], to }) =>
+            record === undefined && to > offset
+              ? { jobs: [], next: { partition, offset: to } }
+              : { jobs: [{ ...job, record }], next },
+          );
         if (looks.left <= 0) return Promise.resolve({ jobs: [], next });
       }
     }
@@ -117,35 +114,35 @@ export class JobSearch {
 
   #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
     const { partition } = from;
-    return this.#records(topic, from, this.#tuning.queueLooksMax).then((records) => {
-      const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.messages;
-      const jobs = records.flatMap((record, i): Job[] => {
-        const letter = { partition, offset: from.offset + i };
-        const origin = originOf(record.headers);
-        if (origin?.topic !== queue.topicName || origin.group !== queue.group) return [];
-        if (marks?.find(partition, letter.offset) !== undefined) return [];
-        return [{ ...origin, ...failureOf(record.headers), letter, record }];
-      });
-      return { jobs, next: { partition, offset: from.offset + Math.max(1, records.length) } };
-    });
+    return this.#records(topic, from, this.#tuning.queueLooksMax).then(
+      ({ offsets, records, to }) => {
+        const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.messages;
+        const jobs = records.flatMap((record, i): Job[] => {
+          const letter = { partition, offset: offsets[i] ?? 0 };
+          const origin = originOf(record.headers);
+          if (origin?.topic !== queue.topicName || origin.group !== queue.group) return [];
+          if (marks?.find(partition, letter.offset) !== undefined) return [];
+          return [{ ...origin, ...failureOf(record.headers), letter, record }];
+        });
+        return { jobs, next: { partition, offset: Math.max(from.offset + 1, to) } };
+      },
+    );
   }
 
-  /** Copies consecutive records. Those damaged on the disk must not hide the other jobs, so they count as missing. */
-  #records(topic: Topic, place: PartitionOffset, maxRecords: number): Promise<TimedRecord[]> {
-    const copy = ({ slices }: RecordBatch): TimedRecord[] => {
-      const records: TimedRecord[] = [];
-      const cursor = new RecordCursor();
-      for (const slice of slices)
-        for (cursor.open(slice); records.length < maxRecords && cursor.next(); )
-          if (cursor.offset === place.offset + records.length)
-            records.push({ ...copyOf(cursor), timestampMs: cursor.timestampMs });
-      return records;
-    };
+  /** Copies the next records. Those damaged on the disk must not hide the other jobs, so they count as missing. */
+  #records(
+    topic: Topic,
+    place: PartitionOffset,
+    maxRecords: number,
+  ): Promise<Stretch<TimedRecord>> {
+    const { offset } = place;
+    const copy = (batch: RecordBatch): Stretch<TimedRecord> => copiesOf(batch, offset, maxRecords);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#read({ topicId: topic.id, ...place, maxRecords, maxBytes });
     if (!(batch instanceof Promise)) return Promise.resolve(copy(batch));
     return batch.then(copy, (error: unknown) => {
-      if (error instanceof DamagedRecords && !(error instanceof ColdFailure)) return [];
+      if (error instanceof DamagedRecords && !(error instanceof ColdFailure))
+        return { from: offset, to: offset, offsets: [], records: [] };
       throw error;
     });
   }

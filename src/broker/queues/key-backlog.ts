@@ -108,13 +108,15 @@ export class Gathering {
     const room = this.#changes.roomFor(queue, queueMessagesMax);
     // The gatherer makes room for one more message when it is settled.
     const foundMax = Math.max(1, Math.min(queueChainMax, room >> 1));
-    for (const record of describeAll(queue, gatherer.partition, search.offset, batch)) {
-      if (search.offset >= endOffset || found.length >= foundMax) return;
-      const { offset } = search;
+    const { offsets, records, to } = describeAll(queue, gatherer.partition, search.offset, batch);
+    for (const [i, record] of records.entries()) {
+      const offset = offsets[i] ?? 0;
+      search.offset = offset;
+      if (offset >= endOffset || found.length >= foundMax) return;
       if (record.keyHash === gatherer.keyHash)
         found.push({ ...gatherer, offset, attempts: 0, tag: 0, readyMs: record.notBeforeMs });
-      search.offset += 1;
     }
+    search.offset = to;
   }
 
   /** @param isOver Whether no further record of the key was passed. Those that the gatherer counts beyond `found` are then deleted. */

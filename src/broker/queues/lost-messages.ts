@@ -70,7 +70,7 @@ export class LostMessages {
     const floor = Math.max(topic.startOffset[partition] ?? 0, passed);
     if (!isMarks && changes.positionOf(queue, partition).nextOffset < floor) {
       batcher.open(QUEUE_ADVANCED_BYTES);
-      changes.advance(queue, partition, floor, floor);
+      changes.advance(queue, partition, floor, topic);
     }
     if (floor === 0) return true;
     const offsets = queue.messages.offsetsOf(partition);

@@ -6,7 +6,7 @@ import { FEATURE } from "../../model/features.ts";
 import { GATHERS, type HeldMessage, type QueuePosition } from "../../model/queue.ts";
 import { HELD, putMessageHeld, putMessageSettled, SETTLED } from "../../model/queue-codec.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
-import type { Queue } from "../../topics/mod.ts";
+import { abortedCountOf, type Queue, type Topic } from "../../topics/mod.ts";
 
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
@@ -119,10 +119,12 @@ export class QueueChanges {
     this.#put(queue, partition, { ...position, [name]: position[name] + by });
   }
 
-  /** Advances a work queue's read position in a partition, in the log entry being built. Records below `startOffset` that it skips are lost. */
-  advance(queue: Queue, partition: number, nextOffset: number, startOffset: number): void {
+  /** Advances a work queue's read position in a partition, in the log entry being built. Deleted records that it skips are lost. */
+  advance(queue: Queue, partition: number, nextOffset: number, topic: Topic): void {
     const before = this.positionOf(queue, partition);
-    const lost = this.mayReturn ? Math.max(0, startOffset - before.nextOffset) : 0;
+    const start = topic.startOffset[partition] ?? 0;
+    const aborted = abortedCountOf(topic, partition, before.nextOffset, start);
+    const lost = this.mayReturn ? Math.max(0, start - before.nextOffset) - aborted : 0;
     this.#put(queue, partition, { ...before, nextOffset, lostCount: before.lostCount + lost });
   }
 

@@ -169,10 +169,10 @@ export class QueueCounts {
     const take = (batch: RecordBatch): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
       if (this.#foreseen.get(queue.id) !== foreseen) return;
-      const records = describeAll(queue, partition, offset, batch);
-      if (records.length === 0) rest();
-      foreseen.add(partition, offset, records, this.#replica.writes.entryMs);
-      budget.left -= Math.max(records.length, queueReadAheadMax >> 1);
+      const stretch = describeAll(queue, partition, offset, batch);
+      if (stretch.to === offset) rest();
+      foreseen.add(partition, stretch, this.#replica.writes.entryMs);
+      budget.left -= Math.max(stretch.records.length, queueReadAheadMax >> 1);
     };
     const batch = this.#read({
       topicId: queue.topicId,

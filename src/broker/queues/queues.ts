@@ -21,6 +21,7 @@ import {
   compactedTopic,
   noSuchTopic,
   type Queue,
+  recordCountOf,
   type Topic,
   wrongMode,
 } from "../../topics/mod.ts";
@@ -421,10 +422,8 @@ export class Queues {
   #unseenOf(queue: Queue): number {
     const topic = this.#replica.state.byId(queue.topicId);
     let unseen = 0;
-    for (let partition = 0; partition < (topic?.partitions ?? 0); partition++) {
-      const from = Math.max(queue.nextOf(partition), topic?.startOffset[partition] ?? 0);
-      unseen += (topic?.nextOffset[partition] ?? 0) - from;
-    }
+    for (let partition = 0; topic !== undefined && partition < topic.partitions; partition++)
+      unseen += recordCountOf(topic, partition, queue.nextOf(partition));
     return unseen;
   }
 

@@ -21,7 +21,7 @@ import type { Controls } from "../controls.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
 import type { RecordRules } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { recordsOf } from "./dead-letters.ts";
+import { copiesOf, type Stretch } from "./batch-records.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { QUEUES_FULL, Revival, type Revived } from "./revival.ts";
@@ -170,14 +170,14 @@ export class Redrive {
   }
 
   /** The next letters. None if they are damaged or deleted. */
-  #read(run: Run): Promise<readonly CopiedRecord[]> {
+  #read(run: Run): Promise<Stretch<CopiedRecord>> {
     const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
-    if (!(batch instanceof Promise)) return Promise.resolve(recordsOf(batch, offset, maxRecords));
+    if (!(batch instanceof Promise)) return Promise.resolve(copiesOf(batch, offset, maxRecords));
     return batch.then(
-      (found) => recordsOf(found, offset, maxRecords),
+      (found) => copiesOf(found, offset, maxRecords),
       (error: unknown) => {
         if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
         // A lost pack may hold millions of letters, so the caller must learn its name.
@@ -186,7 +186,7 @@ export class Redrive {
         run.offset = Math.max(offset + 1, error.nextOffset ?? 0);
         run.result.skipped += run.offset - offset;
         run.hasGap = true;
-        return [];
+        return { from: run.offset, to: run.offset, offsets: [], records: [] };
       },
     );
   }
@@ -194,8 +194,10 @@ export class Redrive {
   /** Handles the letters of one read. Resolves with the refusal that ends the redrive, if there is one. */
   async #sendSome(run: Run): Promise<Refusal | undefined> {
     const { term } = run;
-    for (const letter of await term.after(this.#read(run))) {
+    const { offsets, records, to } = await term.after(this.#read(run));
+    for (const [i, letter] of records.entries()) {
       if (this.#refusal(run) !== undefined) break;
+      run.offset = offsets[i] ?? 0;
       const origin = originOf(letter.headers);
       const queue = origin && this.#revival.queueOf(origin, run.from);
       const marks = this.#marksOf(run);
@@ -232,6 +234,7 @@ export class Redrive {
       if (!revived.ok) return revived.error;
       this.#count(run, revived.value);
     }
+    run.offset = to;
     return this.#refusal(run);
   }
 

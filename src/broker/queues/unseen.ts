@@ -4,10 +4,11 @@
 import { encodeText } from "../../lib/bytes.ts";
 import { hash32 } from "../../lib/checksum.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../model/queue.ts";
-import { numberHeader, RecordCursor } from "../../model/record.ts";
+import { numberHeader, type RecordCursor } from "../../model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { indexIn, type Stretch, stretchOf } from "./batch-records.ts";
 import { groupOfCopy } from "./letter-headers.ts";
 
 /** The properties of a record that decide when a work queue may deliver it. */
@@ -18,6 +19,8 @@ export interface UnseenRecord {
   readonly notBeforeMs: number;
   /** Set if a redrive has appended the record for another queue. */
   readonly isForeign?: true;
+  /** Set if the offset has no record: the offset after the hole. */
+  readonly holeEnd?: number;
 }
 
 /** Reads records of a partition. See `Broker.read`. */
@@ -29,17 +32,11 @@ export type ReadRecords = (request: {
   readonly maxBytes: number;
 }) => RecordBatch | Promise<RecordBatch>;
 
-/** Consecutive records of one partition that the leader has read ahead for a work queue. */
-interface Stretch {
-  readonly from: number;
-  readonly records: readonly UnseenRecord[];
-}
-
 /** The leader's cache of records that were read ahead for work queues, by queue and partition. */
 export class UnseenRecords {
   readonly #read: ReadRecords;
   readonly #tuning: BrokerTuning;
-  readonly #stretches = new Map<string, Stretch | Promise<void>>();
+  readonly #stretches = new Map<string, Stretch<UnseenRecord> | Promise<void>>();
 
   constructor(read: ReadRecords, tuning: BrokerTuning) {
     this.#read = read;
@@ -49,7 +46,7 @@ export class UnseenRecords {
   /** The delivery properties of a work queue's record, if they were read ahead. */
   known(queue: Queue, partition: number, offset: number): UnseenRecord | undefined {
     const known = this.#stretches.get(`${queue.id} ${partition}`);
-    return known instanceof Promise ? undefined : known?.records[offset - known.from];
+    return known instanceof Promise ? undefined : recordIn(known, offset);
   }
 
   /** Number of records that were read ahead in a partition, from `offset` on. */
@@ -57,7 +54,7 @@ export class UnseenRecords {
     const known = this.#stretches.get(`${queue.id} ${partition}`);
     return known === undefined || known instanceof Promise
       ? 0
-      : known.from + known.records.length - offset;
+      : known.records.length - indexIn(known, offset);
   }
 
   /**
@@ -68,7 +65,7 @@ export class UnseenRecords {
     const name = `${queue.id} ${partition}`;
     const known = this.#stretches.get(name);
     if (known instanceof Promise) return known;
-    const record = known?.records[offset - known.from];
+    const record = recordIn(known, offset);
     if (record !== undefined) return record;
     const batch = this.#read({
       topicId: queue.topicId,
@@ -101,10 +98,10 @@ export class UnseenRecords {
     from: number,
     batch: RecordBatch,
   ): UnseenRecord {
-    const records = describeAll(queue, partition, from, batch);
-    this.#stretches.set(name, { from, records });
+    const stretch = describeAll(queue, partition, from, batch);
+    this.#stretches.set(name, stretch);
     // No record was read if it has just been deleted. Return default properties: the work queue detects the deletion when it delivers the message.
-    return records[0] ?? PLAIN;
+    return recordIn(stretch, from) ?? PLAIN;
   }
 
   /** Drops what was read ahead in a partition, because the queue has passed it or was deleted. */
@@ -123,22 +120,24 @@ const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
 
 const PLAIN: UnseenRecord = { keyHash: 0, notBeforeMs: 0 };
 
+function recordIn(
+  stretch: Stretch<UnseenRecord> | undefined,
+  offset: number,
+): UnseenRecord | undefined {
+  if (stretch === undefined || offset < stretch.from || offset >= stretch.to) return undefined;
+  const index = indexIn(stretch, offset);
+  const next = stretch.offsets[index] ?? stretch.to;
+  return next === offset ? stretch.records[index] : { ...PLAIN, holeEnd: next };
+}
+
 /** The delivery properties of the records of a read, from the offset `from` on. */
-export function describeAll(
+export const describeAll = (
   queue: Queue,
   partition: number,
   from: number,
-  { slices }: RecordBatch,
-): UnseenRecord[] {
-  const records: UnseenRecord[] = [];
-  const cursor = new RecordCursor();
-  for (const slice of slices) {
-    cursor.open(slice);
-    while (cursor.next())
-      if (cursor.offset === from + records.length) records.push(describe(cursor, queue, partition));
-  }
-  return records;
-}
+  batch: RecordBatch,
+): Stretch<UnseenRecord> =>
+  stretchOf(batch, from, Infinity, (cursor) => describe(cursor, queue, partition));
 
 /** The hash by which a queue orders the records of a key; 0 for a record without a key, and in a queue that is not ordered. */
 export const keyHashOf = ({ settings }: Queue, key: Uint8Array | undefined): number =>

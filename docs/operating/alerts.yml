@@ -71,6 +71,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Jobs were deleted before a worker finished them. Lengthen the retention, or set retain on the queue"
+      - alert: AyderTransactionHoldsReaders
+        expr: ayder_kafka_transaction_hold_seconds > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An open Kafka transaction holds readers back. List it with: ayder transactions"
       - alert: AyderIdempotencyKeysLeaveEarly
         expr: rate(ayder_idempotency_evictions_total[5m]) > 0
         for: 5m

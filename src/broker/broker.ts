@@ -17,7 +17,6 @@ import {
   NO_RULE,
   NO_SETTINGS,
   noSuchPartition,
-  storedBytesOf,
   type Topic,
   type TopicRequest,
 } from "../topics/mod.ts";
@@ -228,13 +227,12 @@ export class Broker {
 
   /** The readable offset range of a partition, and the stored bytes of its records: keys, values and headers. */
   partition(topicId: number, partition: number) {
-    const topic = this.replica.state.byId(topicId);
-    if (topic?.mode === "rocket") return this.rocket.range(topic, partition);
-    return {
-      startOffset: topic?.startOffset[partition] ?? 0,
-      nextOffset: topic?.nextOffset[partition] ?? 0,
-      bytes: topic === undefined ? 0 : storedBytesOf(topic, partition),
-    };
+    return this.records.range(topicId, partition);
+  }
+
+  /** The number of readable offsets from `from` up to `to` that are not aborted. Holes of compaction and of packs count. */
+  recordCount(topicId: number, partition: number, from = 0, to = Infinity): number {
+    return this.records.count(topicId, partition, from, to);
   }
 
   /** The offset after a partition's last record, also of an open transaction. Offsets up to it are valid, but not readable yet. */

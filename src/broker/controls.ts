@@ -11,7 +11,13 @@ import {
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Replica, Term } from "../replica/mod.ts";
-import { noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
+import {
+  abortedCountOf,
+  noSuchPartition,
+  noSuchTopic,
+  recordTotalOf,
+  type Topic,
+} from "../topics/mod.ts";
 import { TOO_MANY } from "./settled.ts";
 
 /** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
@@ -126,16 +132,13 @@ export class Controls {
         commands: [{ kind: "topicDeleted", topicId: topic.id }],
         outcome: () =>
           succeed({
-            deletedRecords: topic.nextOffset.reduce(
-              (sum, next, i) => sum + next - (topic.startOffset[i] ?? 0),
-              0,
-            ),
+            deletedRecords: recordTotalOf(topic),
           }),
       };
     });
   }
 
-  /** Raises the start offset of one partition, at most to its end offset. Removes nothing when the topic does not exist. */
+  /** Raises the start offset of one partition, at most to its stable end. Removes nothing when the topic does not exist. */
   deleteBefore(request: DeleteBefore): Promise<Deleted> {
     const term = this.#replica.leadership.term();
     return term.outcomeOf(this.#deleteBefore(term, request));
@@ -198,10 +201,11 @@ export class Controls {
       const oldStart = topic.startOffset[partition] ?? 0;
       const oldBytes = topic.bytesBelow[partition] ?? 0;
       if (startOffset <= oldStart) return { answer: succeed(NOTHING_DELETED) };
+      const aborted = abortedCountOf(topic, partition, oldStart, startOffset);
+      const deletedCount = startOffset - oldStart - aborted;
       return {
         commands: [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }],
-        outcome: () =>
-          succeed({ deletedCount: startOffset - oldStart, freedBytes: bytesBelow - oldBytes }),
+        outcome: () => succeed({ deletedCount, freedBytes: bytesBelow - oldBytes }),
       };
     });
   }

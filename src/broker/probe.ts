@@ -77,15 +77,8 @@ export class NodeProbe {
     partition: number,
     committedOffset: number,
   ): Iterable<GroupLag> {
-    const isRocket = topic.mode === "rocket";
-    if (isRocket && !this.#broker.replica.isLeading) return;
-    const { startOffset, nextOffset } = isRocket
-      ? this.#broker.rocket.range(topic, partition)
-      : {
-          startOffset: topic.startOffset[partition] ?? 0,
-          nextOffset: topic.nextOffset[partition] ?? 0,
-        };
-    const lag = Math.max(0, nextOffset - Math.max(committedOffset + 1, startOffset));
+    if (topic.mode === "rocket" && !this.#broker.replica.isLeading) return;
+    const lag = this.#broker.recordCount(topic.id, partition, committedOffset + 1);
     yield { topic: topic.name, group, partition, lag };
   }
 
@@ -121,6 +114,15 @@ export class NodeProbe {
   /** Statistics of Kafka's transactions. Only the leader has open ones. */
   kafkaTransactions() {
     return this.#broker.kafkaTransactions.counts();
+  }
+
+  /** Milliseconds since the start of the oldest open transaction that holds readers back; 0 without one. */
+  transactionHoldMs(): number {
+    const { state, time } = this.#broker.replica;
+    let longestMs = 0;
+    for (const { head, partitions } of state.transactions.open())
+      if (partitions.size > 0) longestMs = Math.max(longestMs, time.now() - head.startMs);
+    return longestMs;
   }
 
   /** Statistics of consumer groups. A group counts once for each partition that it reads. */

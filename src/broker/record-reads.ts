@@ -3,8 +3,9 @@
 import type { PassedRecords } from "../log/mod.ts";
 import { ColdFailure, coldWait } from "../model/cold-reads.ts";
 import { hideAborted, holeSlice } from "../model/holes.ts";
-import type { RecordSlice } from "../model/record.ts";
+import { type RecordSlice, SLICE_OFFSETS_MAX } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
+import { abortedCountOf, recordCountOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { RecordBatch } from "./record-batch.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
@@ -58,6 +59,25 @@ export class RecordReads {
     this.#rocket = rocket;
   }
 
+  /** See `Broker.partition`. */
+  range(topicId: number, partition: number): ReturnType<RocketTopics["range"]> {
+    const topic = this.#replica.state.byId(topicId);
+    if (topic?.mode === "rocket") return this.#rocket.range(topic, partition);
+    return {
+      startOffset: topic?.startOffset[partition] ?? 0,
+      nextOffset: topic?.nextOffset[partition] ?? 0,
+      bytes: topic === undefined ? 0 : storedBytesOf(topic, partition),
+    };
+  }
+
+  /** See `Broker.recordCount`. */
+  count(topicId: number, partition: number, from: number, to: number): number {
+    const topic = this.#replica.state.byId(topicId);
+    if (topic?.mode === "sealed") return recordCountOf(topic, partition, from, to);
+    const { startOffset, nextOffset } = this.range(topicId, partition);
+    return Math.max(0, Math.min(to, nextOffset) - Math.max(from, startOffset));
+  }
+
   /** The first offset of a partition that is on the disks. Readable records below it are only in the bucket. */
   localStart(topicId: number, partition: number): number {
     const packedEnd = this.#replica.state.byId(topicId)?.packedEnd[partition] ?? 0;
@@ -83,15 +103,15 @@ export class RecordReads {
     const isCold = this.isCold(topicId, partition, offset);
     // Packs have holes for aborted records.
     const ranges = isCold ? undefined : topic?.ranges.get(partition);
-    const behind =
-      offset < startOffset ? offset : (ranges?.abortedTo(offset, nextOffset) ?? offset);
+    const holeEnd = Math.min(nextOffset, offset + SLICE_OFFSETS_MAX);
+    const behind = offset < startOffset ? offset : (ranges?.abortedTo(offset, holeEnd) ?? offset);
     if (behind > offset)
       return { slices: [holeSlice(offset, behind - offset, 0)], startOffset, nextOffset };
     const slices = isCold
       ? this.cold.read(request)
       : this.#replica.log.reader.read({
           ...request,
-          passed: request.passed && topic?.ranges.size === 0 ? request.passed : undefined,
+          passed: request.passed && topic && this.#onlyVisible(topic, request.passed),
           endOffset: nextOffset,
           mayCutChunks: true,
           mayHaveHoles: topic?.settings.mayHaveHoles,
@@ -121,6 +141,18 @@ export class RecordReads {
       if (this.isCold(topicId, partition, offset)) throw error;
       return batchOf([]);
     });
+  }
+
+  /** Passes on only batches that every reader may see whole. Below the local start it is unknown which records are aborted. */
+  #onlyVisible(topic: Topic, passed: PassedRecords): PassedRecords {
+    return {
+      wants: (partition, baseOffset, count) =>
+        passed.wants(partition, baseOffset, count) &&
+        baseOffset >= this.localStart(topic.id, partition) &&
+        baseOffset + count <= (topic.nextOffset[partition] ?? 0) &&
+        abortedCountOf(topic, partition, baseOffset, baseOffset + count) === 0,
+      take: (partition, slice) => passed.take(partition, slice),
+    };
   }
 
   #startOf(topicId: number, partition: number): number {

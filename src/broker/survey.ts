@@ -5,7 +5,7 @@ import { FEATURE } from "../model/features.ts";
 import { hourOf, hoursBetween } from "../model/group-commands.ts";
 import { REDRIVE_GROUP } from "../model/queue.ts";
 import type { Vitals } from "../model/vitals.ts";
-import { type Queue, storedBytesOf, type Topic } from "../topics/mod.ts";
+import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { QueueStatus } from "./queues/queues.ts";
 
@@ -16,6 +16,8 @@ export interface TopicFinding {
   readonly topic: string;
   readonly written: number | undefined;
   readonly bytes: number;
+  /** The oldest open transaction that holds its readers back. */
+  readonly heldBy: { readonly id: string; readonly ageMs: number } | undefined;
 }
 
 interface Reader {
@@ -67,13 +69,22 @@ export class Survey {
     for (const topic of state.topics()) {
       const { id: topicId, name, partitions } = topic;
       const isSealed = topic.mode === "sealed";
-      const written = isSealed ? sumOf(topic.nextOffset) : undefined;
+      const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
       const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
-      yield { kind: "topic", topicId, topic: name, written, bytes, looks: 1 + (partitions >> 4) };
+      const [heldBy, looks] = [this.#heldBy(topic), 1 + (partitions >> 4)];
+      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, looks };
       // Only the leader knows the offsets of a rocket topic.
       if (isSealed || this.broker.replica.isLeading) yield* this.#groupsOf(topic);
       for (const queue of state.queues.all(topicId)) yield this.#queueOf(topic, queue);
     }
+  }
+
+  #heldBy(topic: Topic): TopicFinding["heldBy"] {
+    const { state, time } = this.broker.replica;
+    const [oldest] = Array.from(topic.ranges.keys())
+      .flatMap((partition) => state.transactions.holding(topic, partition) ?? [])
+      .sort((one, other) => one.startMs - other.startMs);
+    return oldest && { id: oldest.id, ageMs: time.now() - oldest.startMs };
   }
 
   *#groupsOf(topic: Topic): Generator<Finding, void> {
@@ -83,14 +94,11 @@ export class Survey {
       if (first === undefined) return;
       after = first.name.slice();
       let [position, lag, ownLag, hour] = [0, 0, 0, 0];
-      for (let partition = 0; partition < topic.partitions; partition++) {
-        const { startOffset, nextOffset } = this.broker.partition(topic.id, partition);
-        lag += nextOffset - startOffset;
-      }
+      for (let partition = 0; partition < topic.partitions; partition++)
+        lag += this.broker.recordCount(topic.id, partition);
       for (const slot of state.groups.named(topic.id, after)) {
-        const { startOffset, nextOffset } = this.broker.partition(topic.id, slot.partition);
-        const left = Math.max(0, nextOffset - Math.max(slot.committedOffset + 1, startOffset));
-        lag -= nextOffset - startOffset - left;
+        const left = this.broker.recordCount(topic.id, slot.partition, slot.committedOffset + 1);
+        lag -= this.broker.recordCount(topic.id, slot.partition) - left;
         ownLag += left;
         position += slot.committedOffset + 1;
         hour = Math.max(hour, slot.hour);
@@ -116,7 +124,7 @@ export class Survey {
     const shown = isLeading ? this.broker.queues.show(topic.name, queue.group) : undefined;
     const { deadLetter } = queue.settings;
     const letters = state.byName(deadLetter);
-    const kept = letters === undefined ? 0 : sumOf(letters.nextOffset) - sumOf(letters.startOffset);
+    const kept = letters === undefined ? 0 : recordTotalOf(letters);
     const dead = queue.total("deadCount");
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
     return {

@@ -10,7 +10,7 @@ import type { BrokerTuning } from "./tuning.ts";
 /** A search for the first records at or after a time. The caller calls `step` until `isDone`. */
 interface RecordSearch {
   readonly isDone: boolean;
-  /** The offset found in each partition; the partition's end offset if all its records are older than the time searched for. */
+  /** The offset found in each partition; its written end if all its records are older. It may be aborted, or beyond the stable end. */
   readonly offsets: readonly number[];
   /** Continues the search by time with the next part of the log. Returns a promise if it has to read from the disk, a `ColdWait` if from the bucket. */
   readonly step: () => undefined | Promise<void>;
@@ -94,7 +94,8 @@ class StoredSearch implements RecordSearch {
     const ranges = this.#partitions.map((partition) => ({
       key: partitionKey(topicId, partition),
       startOffset: this.#parts.records.localStart(topicId, partition),
-      endOffset: state.byId(topicId)?.nextOffset[partition] ?? 0,
+      // Records that an open transaction holds back may be older than the time, too.
+      endOffset: state.byId(topicId)?.writtenOffset[partition] ?? 0,
     }));
     this.#starts = ranges.map(({ startOffset }) => startOffset);
     return new TimeSearch(log.reader, log.segments, ranges, this.#timeMs);

@@ -36,6 +36,7 @@ export const WAITING_BROKER = {
   topicsDeleted: 0,
   partition: () => ({ startOffset: 0, nextOffset: 0, bytes: 0 }),
   writtenOffset: () => 0,
+  recordCount: () => 0,
   groups: none,
   groupOffsets: none,
   committedOffset: nothing,
@@ -104,7 +105,7 @@ export const WAITING_BROKER = {
     end: uncoordinated,
     unstable: () => () => false,
   },
-  transactionViews: { get: nothing, open: none, recent: none, producers: none },
+  transactionViews: { get: nothing, open: none, recent: none, producers: none, holding: nothing },
   queues: {
     set: refused,
     delete: refused,

@@ -18,6 +18,7 @@ import { consume, tail } from "./client/records.ts";
 import { sql } from "./client/sql.ts";
 import { status } from "./client/status.ts";
 import { topics } from "./client/topics.ts";
+import { transactions } from "./client/transactions.ts";
 import { completionOf, isShell } from "./completion.ts";
 import { exportRecords } from "./export.ts";
 import { reportFailure } from "./failure.ts";
@@ -130,6 +131,8 @@ async function run(
       return runPlan(consume(given(name, argv)), given(name, argv), voice);
     case "tail":
       return runPlan(tail(given(name, argv)), given(name, argv), voice);
+    case "transactions":
+      return runPlan(transactions(given(name, argv)), given(name, argv), voice);
     case "groups":
       return runPlan(groups(given(name, argv)), given(name, argv), voice);
     case "kv":

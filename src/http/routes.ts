@@ -10,6 +10,7 @@ import { consumeRoutes } from "./routes/consume.ts";
 import { docsRoutes } from "./routes/docs.ts";
 import { groupRoutes } from "./routes/groups.ts";
 import { healthRoutes } from "./routes/health.ts";
+import { kafkaTransactionRoutes } from "./routes/kafka-transactions.ts";
 import { kvRoutes } from "./routes/kv.ts";
 import { memberRoutes } from "./routes/members.ts";
 import { messageRoutes } from "./routes/messages.ts";
@@ -49,6 +50,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...healthRoutes(services),
     ...metricsRoutes(services),
     ...adminRoutes(services),
+    ...kafkaTransactionRoutes(services),
     ...authRoutes(services),
     ...backupRoutes(services),
     ...clusterRoutes(services),

@@ -67,6 +67,8 @@ interface Wanted extends Located {
   readonly index: number;
   readonly offset: number;
   readonly maxBytes: number;
+  /** The number of readable records from the offset on, at most. */
+  readonly count: number;
 }
 
 /** With more partitions, a waiting fetch listens to their topics: that wakes it more often, and takes less memory. */
@@ -84,18 +86,32 @@ const isFound = (one: Wanted): one is Found => one.error === CODE.none;
 const wantedOf = (call: Call, { topics }: Request): Wanted[] =>
   topics.flatMap(({ name, partitions }) =>
     partitions.map(({ index, offset, maxBytes }) => {
-      const { error, topic, startOffset, nextOffset, bytes } = locate(call, name, index);
-      const isOutside = error === CODE.none && (offset < startOffset || offset > nextOffset);
+      const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = locate(
+        call,
+        name,
+        index,
+      );
+      const isOutside = error === CODE.none && (offset < startOffset || offset > writtenOffset);
       const code = isOutside ? CODE.offsetOutOfRange : error;
-      return { error: code, topic, startOffset, nextOffset, bytes, index, offset, maxBytes };
+      const count = topic?.recordCount(index, offset) ?? 0;
+      return {
+        error: code,
+        topic,
+        startOffset,
+        nextOffset,
+        writtenOffset,
+        bytes,
+        index,
+        offset,
+        maxBytes,
+        count,
+      };
     }),
   );
 
 /** About how many bytes a partition has from the wanted offset on. */
-const bytesAhead = ({ offset, startOffset, nextOffset, bytes }: Wanted): number =>
-  offset >= nextOffset
-    ? 0
-    : (nextOffset - offset) * (bytes / (nextOffset - startOffset) + RECORD_GROWTH_BYTES);
+const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =>
+  count === 0 ? 0 : count * (bytes / (nextOffset - startOffset) + RECORD_GROWTH_BYTES);
 
 /** Waits until a request has an error or enough records, or until its time is over. */
 async function waitFor(call: Call, request: Request): Promise<Wanted[]> {
@@ -151,7 +167,7 @@ class Page {
 
   async read(wanted: Found): Promise<PartitionReply> {
     const { broker, serving } = this.#call;
-    const { topic, index, offset, startOffset, nextOffset } = wanted;
+    const { topic, index, offset, nextOffset } = wanted;
     if (this.#cold.isWaiting(topic, index, offset)) return withoutRecords(wanted);
     const before = this.#bytes;
     const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - before);
@@ -163,7 +179,7 @@ class Page {
     let error: number = CODE.none;
     this.#held.add(capacity);
     try {
-      await scanRecords(this.#call, {
+      const reached = await scanRecords(this.#call, {
         topic,
         partition: index,
         from: offset,
@@ -177,6 +193,8 @@ class Page {
         },
         bytesWanted: () => Math.max(isFirst() ? 1 : 0, bytesMax - writer.length),
       });
+      // Before the end, the next record moves a consumer past a hole.
+      if (reached === nextOffset) writer.passHole(offset, reached, isFirst() ? Infinity : bytesMax);
     } catch (failure) {
       if (!(failure instanceof DamagedRecords || failure instanceof Overtaken)) throw failure;
       if (writer.length === 0)
@@ -185,7 +203,7 @@ class Page {
     this.#held.add(Math.max(0, writer.length - capacity));
     this.#bytes += writer.length;
     const records = writer.finish();
-    return { index, error, startOffset, endOffset: nextOffset, stableOffset: nextOffset, records };
+    return { ...withoutRecords(wanted), error, records };
   }
 
   /** Whether another partition's records may be read. */
@@ -195,11 +213,17 @@ class Page {
   }
 }
 
-const withoutRecords = ({ index, error, startOffset, nextOffset }: Wanted): PartitionReply => ({
+const withoutRecords = ({
   index,
   error,
   startOffset,
-  endOffset: nextOffset,
+  nextOffset,
+  writtenOffset,
+}: Wanted): PartitionReply => ({
+  index,
+  error,
+  startOffset,
+  endOffset: writtenOffset,
   stableOffset: nextOffset,
 });
 

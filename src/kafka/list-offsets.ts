@@ -23,6 +23,8 @@ import {
 /** What a negative time asks for. */
 const ASKS = { next: -1, first: -2, latestTime: -3 } as const;
 
+const READ_COMMITTED = 1;
+
 interface Found {
   readonly error?: number;
   readonly offset?: number;
@@ -72,10 +74,13 @@ async function find(
   name: string,
   partition: number,
   timeMs: number,
+  isolation: number,
 ): Promise<Found> {
   const at = locate(call, name, partition);
   if (at.topic === undefined) return { error: at.error };
-  if (timeMs === ASKS.next) return { offset: at.nextOffset };
+  // Kafka Streams restores its state up to the end for `read_uncommitted`, so that must be the true one.
+  if (timeMs === ASKS.next)
+    return { offset: isolation === READ_COMMITTED ? at.nextOffset : at.writtenOffset };
   if (timeMs === ASKS.first) return { offset: at.startOffset };
   if (timeMs < ASKS.latestTime) return { error: CODE.unsupportedVersion };
   if (bucket.isDown && at.topic.isCold(partition, at.startOffset))
@@ -125,7 +130,7 @@ export const LIST_OFFSETS = api({
       const partitions = [];
       for (const { index, timeMs } of asked) {
         const found = isLeading
-          ? await find(call, bucket, name, index, timeMs)
+          ? await find(call, bucket, name, index, timeMs, request.isolation)
           : { error: CODE.notLeader };
         partitions.push({ index, ...found });
       }

@@ -13,7 +13,9 @@ export interface Located {
   readonly error: number;
   readonly topic: HeldTopic | undefined;
   readonly startOffset: number;
+  /** The stable end, and the end of the records of open transactions. */
   readonly nextOffset: number;
+  readonly writtenOffset: number;
   /** Stored bytes of the range. */
   readonly bytes: number;
 }
@@ -23,6 +25,7 @@ const failed = (error: number): Located => ({
   topic: undefined,
   startOffset: -1,
   nextOffset: -1,
+  writtenOffset: -1,
   bytes: 0,
 });
 
@@ -35,7 +38,8 @@ export function locate(call: Call, name: string, partition: number): Located {
   if (found === undefined) return failed(CODE.unknownTopicOrPartition);
   const topic = new HeldTopic(call.serving, found);
   const { startOffset, nextOffset, bytes } = topic.partition(partition);
-  return { error: CODE.none, topic, startOffset, nextOffset, bytes };
+  const writtenOffset = topic.writtenOffset(partition);
+  return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
 }
 
 /** Waits until this node has applied all that was committed before the call. Resolves to false if no majority confirms that. */

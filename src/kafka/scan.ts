@@ -23,8 +23,11 @@ export interface Scan {
 
 const cursor = new RecordCursor();
 
-/** Reads records until `to`, until retention overtakes the scan, or until the client leaves. Rejects with `DamagedRecords` or `Overtaken`. */
-export async function scanRecords(call: Call, scan: Scan): Promise<void> {
+/**
+ * Reads records until `to`, until retention overtakes the scan, or until the client leaves. Resolves to an offset below which
+ * no record is left. Rejects with `DamagedRecords` or `Overtaken`.
+ */
+export async function scanRecords(call: Call, scan: Scan): Promise<number> {
   const { topic, partition, to } = scan;
   const { reading } = call.serving;
   let offset = scan.from;
@@ -52,4 +55,5 @@ export async function scanRecords(call: Call, scan: Scan): Promise<void> {
       : take(batch);
   };
   while (offset < to && !call.signal.aborted && (await reading.run(step)));
+  return Math.min(offset, to);
 }

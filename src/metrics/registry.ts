@@ -232,6 +232,11 @@ const groupMetrics = ({ node }: MetricsSources) => [
     "Open transactions of Kafka producers.",
     () => node().kafkaTransactions().open,
   ),
+  gauge(
+    "ayder_kafka_transaction_hold_seconds",
+    "Age of the oldest open transaction that holds readers back.",
+    () => node().transactionHoldMs() / 1000,
+  ),
   counter(
     "ayder_kafka_transactional_id_evictions_total",
     "Transactional ids that the leader forgot within seven days of their last use, because there were too many.",

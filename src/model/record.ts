@@ -164,6 +164,9 @@ function putTraits(into: Uint8Array, at: number, traits: RecordTraits): number {
 /** Encoded size in bytes of a hole of so many offsets. */
 export const holeSize = (offsets: number): number => 1 + varintSize(offsets);
 
+/** The most offsets that a slice may span. A query process gets their number in 32 bits. */
+export const SLICE_OFFSETS_MAX = 2 ** 30;
+
 /** Writes a hole of 1 to 2^42 - 1 offsets at `at`; returns the position after it. */
 export function putHole(into: Uint8Array, at: number, offsets: number): number {
   into[at] = RECORD_HOLE;

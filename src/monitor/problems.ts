@@ -20,6 +20,7 @@ export const KINDS = {
   certificate_expiring: ["warning", "operating/secrets#renew-certificates"],
   consumer_stopped: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
   lag_growing: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
+  transaction_open: ["warning", "operating/monitoring#open-transactions"],
   dead_letters: ["warning", "concepts/queues#redrive"],
   queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],
   jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],

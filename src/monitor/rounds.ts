@@ -16,6 +16,8 @@ const RATE_MIN = 0.05;
 const GROUPS_MAX = 10_000;
 const IDLE_HOURS_MAX = 24;
 const NAME_CHARS_MAX = 100;
+/** An open transaction is a problem once it is older than the default timeout of Kafka's producers. */
+const TRANSACTION_MS_MAX = 60_000;
 
 const TROUBLES = {
   dead_letter_topic_missing: "its dead-letter topic is missing",
@@ -130,7 +132,12 @@ export class Rounds {
     this.#next.problems = worstFirst(this.#next.problems).slice(0, PROBLEMS_MAX);
   }
 
-  #topic({ topicId, topic, bytes, written: logged }: TopicFinding): void {
+  #topic({ topicId, topic, bytes, written: logged, heldBy }: TopicFinding): void {
+    if (heldBy !== undefined && heldBy.ageMs > TRANSACTION_MS_MAX) {
+      const age = counted(Math.floor(heldBy.ageMs / 60_000), "minute");
+      const message = `Transaction ${shortened(heldBy.id)} has been open for ${age}, and holds back the readers of ${topic}.`;
+      this.#next.problems.push(problem("transaction_open", { topic }, message));
+    }
     const { recordsIn, recordsOut: read } = this.#traffic.of(topicId);
     const written = logged ?? recordsIn;
     let rates = this.topics.get(topicId);

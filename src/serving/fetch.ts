@@ -179,7 +179,7 @@ function lookAt<T>(
       return fail(offsetRemoved(offset, startOffset));
     // Do not count deleted records, below the partition's start offset, as available. This also holds with the `strict` parameter.
     const from = Math.max(offset, startOffset);
-    available += Math.max(0, nextOffset - from);
+    available += topic.recordCount(partition, from);
     parts.push({ partition, nextOffset: from, endOffset: nextOffset });
   }
   const wanted = { topicId: topic.id, offsets };
@@ -257,7 +257,8 @@ function waitForMore<T>(
       return broker.onAnyRecord(topicId, wake);
     // With `linger_ms`, wake at the first record, because its arrival starts the linger timeout.
     const more = available === 0 && lingerMs !== undefined ? 1 : wantedRecords;
-    return topic.onRecords(only.partition, only.nextOffset + more - 1, wake);
+    const end = Math.max(only.nextOffset, only.endOffset);
+    return topic.onRecords(only.partition, end + more - available - 1, wake);
   });
 }
 

@@ -75,6 +75,16 @@ export class HeldTopic implements TopicView {
     return this.broker.partition(this.id, partition);
   }
 
+  /** See `Broker.recordCount`. Throws `Overtaken`. */
+  recordCount(partition: number, from?: number, to?: number): number {
+    return this.broker.recordCount(this.id, partition, from, to);
+  }
+
+  /** See `Broker.writtenOffset`. Throws `Overtaken`. */
+  writtenOffset(partition: number): number {
+    return this.broker.writtenOffset(this.id, partition);
+  }
+
   /** Like `Broker.read`. No records means that retention has deleted them. Rejects with `Overtaken` or `DamagedRecords`. */
   read({
     partition,

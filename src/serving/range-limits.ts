@@ -1,5 +1,5 @@
 // Shortens the offset ranges of a topic's partitions, so that together they have about a given number of records. The
-// offsets of a compacted topic tell only how many records it has at most, so its records are counted.
+// offsets of a range with holes tell only how many records it has at most, so its records are counted.
 
 import { browse, type Source } from "./browse.ts";
 import type { HeldTopic } from "./held-topic.ts";
@@ -38,12 +38,15 @@ export async function limitRanges<T extends Range>(
   limit: Limit,
 ): Promise<readonly Counted<T>[]> {
   const { recordsMax, isNewest } = limit;
-  const spans = ranges.map(({ from, to }) => to - from);
-  const share = fairShare(spans, recordsMax);
+  const { topic } = source;
+  const counts = ranges.map(({ partition, from, to }) => topic.recordCount(partition, from, to));
+  const share = fairShare(counts, recordsMax);
+  if (counts.every((count) => count <= share))
+    return ranges.map((range, i) => ({ ...range, records: counts[i] ?? 0 }));
   const cut = (range: T, at: number, records: number): Counted<T> =>
     isNewest ? { ...range, from: at, records } : { ...range, to: at, records };
-  const { broker, id } = source.topic;
-  if (spans.every((span) => span <= share) || !broker.topicSettings(id).mayHaveHoles)
+  const hasAborted = ranges.some(({ from, to }, i) => counts[i] !== to - from);
+  if (!hasAborted && !topic.broker.topicSettings(topic.id).mayHaveHoles)
     return ranges.map((range) => {
       const records = Math.min(range.to - range.from, share);
       return cut(range, isNewest ? range.to - records : range.from + records, records);

@@ -1,11 +1,12 @@
 // Finds the time from which a request reads, and the timestamp of the record at an offset.
 
+import type { RecordBatch } from "../broker/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { type PastTime, resolveTime } from "../lib/time-text.ts";
 import { ColdFailure, isColdWait } from "../model/cold-reads.ts";
 import type { Refusal } from "../model/errors.ts";
 import { invalidParameter } from "../model/invalid-parameter.ts";
-import { RecordCursor, type RecordSlice } from "../model/record.ts";
+import { RecordCursor } from "../model/record.ts";
 import { type HeldTopic, Overtaken } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 
@@ -74,14 +75,16 @@ function readTime(
   partition: number,
   offset: number,
 ): number | undefined | Promise<number | undefined> {
-  const timeOf = (slices: readonly RecordSlice[]): number | undefined => {
+  const timeOf = ({ slices, nextOffset }: RecordBatch): ReturnType<typeof readTime> => {
     for (const slice of slices)
       if (cursor.open(slice).skipTo(offset).next()) return cursor.timestampMs;
     // The read has spent its budget on holes. The next record is no older than the last of them.
-    return slices.at(-1)?.timestampMs;
+    const last = slices.at(-1);
+    if (last?.timestampMs !== 0) return last?.timestampMs;
+    // An aborted range is skipped without reading it, so its time is unknown.
+    const behind = last.baseOffset + last.count;
+    return behind < nextOffset ? readTime(topic, partition, behind) : undefined;
   };
   const batch = topic.read({ partition, offset, maxRecords: 1, maxBytes: 1 });
-  return batch instanceof Promise
-    ? batch.then(({ slices }) => timeOf(slices))
-    : timeOf(batch.slices);
+  return batch instanceof Promise ? batch.then(timeOf) : timeOf(batch);
 }

@@ -137,7 +137,9 @@ export function decodeBatches(input: Uint8Array): ReadRecord[] {
       demand(at === recordEnd && ownMs <= maxMs, "record");
       records.push({ offset, key, value, headers, timeMs: isAppendTime ? maxMs : ownMs });
     }
-    demand(at === end && records.at(-1)?.offset === baseOffset + head.readInt32BE(23), "end");
+    const isHole = head.readInt32BE(57) === 0;
+    const lastOffset = baseOffset + head.readInt32BE(23);
+    demand(at === end && (isHole || records.at(-1)?.offset === lastOffset), "end");
   }
   return records;
 }

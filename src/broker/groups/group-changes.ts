@@ -137,7 +137,7 @@ export class GroupChanges {
       this.#refusalOfQueue(topic, request.group) ??
       this.#members.refusal(topic.id, request.group, partitions, request);
     if (invalid !== undefined) return answer(fail(invalid));
-    const ends = offsets.map(({ partition }) => this.#rangeOf(topic.id, partition).nextOffset);
+    const ends = offsets.map(({ partition, offset }) => this.#endFor(topic, partition, offset + 1));
     if (before === undefined && offsets.some(({ offset }, i) => offset >= (ends[i] ?? 0)))
       return again();
     const group = encodeText(request.group);
@@ -154,6 +154,16 @@ export class GroupChanges {
       return offset === undefined ? [] : [{ partition, offset }];
     });
     return this.#move(topic, group, places, succeed(outcomes));
+  }
+
+  /**
+   * The highest next offset for a group that asks for `wanted`. A group may name a record that an open transaction holds back.
+   * An offset beyond all records stands for the stable end, so that it skips nothing that no reader could see.
+   */
+  #endFor(topic: Topic, partition: number, wanted: number): number {
+    const { nextOffset } = this.#rangeOf(topic.id, partition);
+    const isWritten = topic.mode === "sealed" && wanted <= (topic.writtenOffset[partition] ?? 0);
+    return isWritten ? Math.max(wanted, nextOffset) : nextOffset;
   }
 
   /** A name that is no label is valid once a Kafka client has created that group. */
@@ -269,7 +279,8 @@ export class GroupChanges {
             : typeof to === "number"
               ? to
               : (to[partition] ?? nextOffset);
-      return { partition, offset: Math.min(Math.max(wanted, startOffset), nextOffset) - 1 };
+      const end = this.#endFor(topic, partition, wanted);
+      return { partition, offset: Math.min(Math.max(wanted, startOffset), end) - 1 };
     });
     const moved = places.map(({ partition, offset }) => ({
       partition,

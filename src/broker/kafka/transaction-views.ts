@@ -2,6 +2,7 @@
 
 import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { SEQUENCE_MAX } from "../../model/producer-codec.ts";
+import type { TransactionHead } from "../../model/transaction-commands.ts";
 import { decodeIdState, type IdState } from "../../model/transactional-id.ts";
 import type { TopicsState } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -31,7 +32,10 @@ export interface ProducerView {
 }
 
 /** The views, as the listeners use them. */
-export type TransactionViewApi = Pick<TransactionViews, "get" | "open" | "recent" | "producers">;
+export type TransactionViewApi = Pick<
+  TransactionViews,
+  "get" | "open" | "recent" | "producers" | "holding"
+>;
 
 /** Describes transactions and producers. */
 export class TransactionViews {
@@ -63,6 +67,12 @@ export class TransactionViews {
       if (state.transaction === 0) views.push(this.#viewOf(decodeText(key), state));
     }
     return views;
+  }
+
+  /** The open transaction that begins at a partition's stable end, and so holds its readers back. */
+  holding(topicId: number, partition: number): TransactionHead | undefined {
+    const topic = this.#state.byId(topicId);
+    return topic && this.#state.transactions.holding(topic, partition);
   }
 
   /** The producers that a topic remembers. */

@@ -200,6 +200,22 @@ export const CLIENT_COMMANDS = {
       "ayder groups reset clicks billing --to 15m --dry-run",
     ],
   },
+  transactions: {
+    summary: "List the open transactions of Kafka producers, and abort one.",
+    details:
+      "Readers of a partition wait for its oldest open transaction. An abort discards the records of the transaction for good, and fences its producer.",
+    arguments: [
+      {
+        name: "action",
+        summary: "What to do. Default: list.",
+        isOptional: true,
+        choices: ["list", "abort"],
+      },
+      { name: "id", summary: "The producer's transactional.id.", isOptional: true },
+    ],
+    options: CLIENT_OPTIONS,
+    examples: ["ayder transactions", "ayder transactions abort billing-1"],
+  },
   queue: {
     summary: "Create and show work queues, and run a command for each message.",
     details:

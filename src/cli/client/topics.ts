@@ -30,7 +30,12 @@ interface Partition {
   readonly start_offset: number;
   readonly next_offset: number;
   readonly bytes: number;
+  readonly aborted?: number;
+  readonly open_transaction?: { readonly transactional_id: string };
 }
+
+const recordsOf = ({ start_offset: start, next_offset: next, aborted = 0 }: Partition): number =>
+  next - start - aborted;
 
 /** Parses a duration option like `--ttl 7d` into milliseconds; undefined when the option is not given. */
 export function durationOption(name: string, text: string | undefined): number | undefined {
@@ -102,7 +107,7 @@ const LIST: Plan = {
         return [
           topic,
           partitions,
-          details.reduce((sum, one) => sum + one.next_offset - one.start_offset, 0),
+          details.reduce((sum, one) => sum + recordsOf(one), 0),
           sizeText(details.reduce((sum, { bytes }) => sum + bytes, 0)),
           keptText(retention),
           new Set(groups.map(({ group }) => group)).size,
@@ -128,12 +133,12 @@ function show(session: Session, reply: Fields): void {
   const { topic, mode, retention, partition_details: details } = reply as Topic;
   session.voice.print(`${topic}: ${mode}, records are kept ${keptText(retention)}`);
   printRows(session, details, ["PARTITION", "FIRST", "NEXT", "RECORDS", "SIZE"], (row) => {
-    const {
-      partition,
-      start_offset: start,
-      next_offset: next,
-      bytes,
-    } = row as unknown as Partition;
-    return [partition, start, next, next - start, sizeText(bytes)];
+    const one = row as unknown as Partition;
+    return [one.partition, one.start_offset, one.next_offset, recordsOf(one), sizeText(one.bytes)];
   });
+  for (const { partition, open_transaction: open } of details)
+    if (open !== undefined)
+      session.voice.print(
+        `Readers of partition ${partition} wait for the open transaction of ${open.transactional_id}`,
+      );
 }

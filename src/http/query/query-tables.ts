@@ -125,9 +125,9 @@ async function sourceOf(
     ranges: parts.map(({ partition, from, to }) => ({ partition, from, to })),
     ...(sinceMs !== undefined && { sinceMs }),
     isWhole: parts.every(
-      ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to === nextOffset,
+      ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to >= nextOffset,
     ),
-    bytes: parts.reduce((sum, part) => sum + bytesOf(part), 0),
+    bytes: parts.reduce((sum, part) => sum + bytesOf(topic, part), 0),
     ...(decode !== undefined && { decode }),
   });
 }
@@ -151,7 +151,7 @@ async function partsOf(
   const since = sinceOf(services, query);
   if (!since.ok) return since;
   // A node that lags would answer with offsets below those asked for, and the client would read records twice.
-  if (offsets?.some((offset, at) => offset > topic.partition(at).nextOffset)) {
+  if (offsets?.some((offset, at) => offset > topic.writtenOffset(at))) {
     const confirmed = await topic.broker.readBarrier(services.config.writeTimeoutMs);
     if (!confirmed.ok) return confirmed;
   }
@@ -162,14 +162,17 @@ async function partsOf(
     partitions.map((partition) => {
       const readable = topic.partition(partition);
       const { startOffset, nextOffset } = readable;
-      const from = Math.min(Math.max(firsts[partition] ?? 0, startOffset), nextOffset);
-      return { ...readable, partition, from, to: nextOffset };
+      const first = Math.max(firsts[partition] ?? 0, startOffset);
+      const from = Math.min(first, topic.writtenOffset(partition));
+      return { ...readable, partition, from, to: Math.max(from, nextOffset) };
     }),
   );
 }
 
 /** Estimates the size of an offset range as table rows, from the partition's average record size. */
-function bytesOf({ from, to, startOffset, nextOffset, bytes, records }: Counted<Part>): number {
+function bytesOf(topic: HeldTopic, part: Counted<Part>): number {
+  const { partition, from, to, startOffset, nextOffset, bytes, records } = part;
   if (records === 0) return 0;
-  return (to - from) * (bytes / (nextOffset - startOffset)) + records * ROW_BYTES;
+  const offsets = topic.recordCount(partition, from, to);
+  return offsets * (bytes / (nextOffset - startOffset)) + records * ROW_BYTES;
 }

@@ -33,19 +33,13 @@ export function groupsOf(
     if (group === undefined) return { groups, nextAfter: null };
     if (groups.length >= limit && last !== undefined) return { groups, nextAfter: last };
     for (const [partition, committed] of broker.groupOffsets(topic.id, group).entries()) {
-      const lag = lagOf(topic.partition(partition), committed ?? -1);
+      const lag = topic.recordCount(partition, (committed ?? -1) + 1);
       if (committed !== undefined || lag > 0)
         groups.push({ group, partition, committed_offset: shownOffset(committed ?? -1), lag });
     }
     last = group;
   }
 }
-
-/** The lag of a consumer group: the number of records that it has not committed. Deleted records do not count. */
-const lagOf = (
-  { startOffset, nextOffset }: { readonly startOffset: number; readonly nextOffset: number },
-  committedOffset: number,
-): number => Math.max(0, nextOffset - Math.max(committedOffset + 1, startOffset));
 
 /** A consumer group, in the format of HTTP replies. */
 interface ShownGroup {
@@ -67,9 +61,9 @@ export async function showGroup(
   const partitions = [];
   for (const [partition, committed = -1] of broker.groupOffsets(topic.id, group).entries()) {
     const range = topic.partition(partition);
-    const lag = lagOf(range, committed);
-    const timeMs =
-      lag === 0 ? nowMs : await localTimeAt(services, topic, partition, range.nextOffset - lag);
+    const lag = topic.recordCount(partition, committed + 1);
+    const from = Math.max(committed + 1, range.startOffset);
+    const timeMs = lag === 0 ? nowMs : await localTimeAt(services, topic, partition, from);
     partitions.push({
       partition,
       committed_offset: shownOffset(committed),

@@ -96,7 +96,7 @@ export class TailSource implements StreamSource {
     const { refusal } = topic;
     if (refusal === undefined)
       this.#isPastEnd = this.#offsets.some(
-        (offset, part) => offset > topic.partition(this.#partitionOf(part)).nextOffset,
+        (offset, part) => offset > topic.writtenOffset(this.#partitionOf(part)),
       );
     if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
     const { partition } = this.#request;

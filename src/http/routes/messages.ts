@@ -122,11 +122,10 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
 function boundsOf(topic: HeldTopic, older: Position, newer: Position) {
   const counts = { older: 0, newer: 0, searched: 0 };
   for (const [partition, low] of older) {
-    const { startOffset, nextOffset } = topic.partition(partition);
-    const within = (offset = 0): number => Math.min(Math.max(offset, startOffset), nextOffset);
-    counts.older += within(low) - startOffset;
-    counts.searched += within(newer.get(partition)) - within(low);
-    counts.newer += nextOffset - within(newer.get(partition));
+    const high = newer.get(partition) ?? 0;
+    counts.older += topic.recordCount(partition, 0, low);
+    counts.searched += topic.recordCount(partition, low, high);
+    counts.newer += topic.recordCount(partition, high);
   }
   const length = Math.max(...older.keys()) + 1;
   const textOf = (position: Position): string =>
@@ -168,9 +167,9 @@ async function startOf(
     // A cursor may be ahead of a follower. It stays, or the next page would repeat messages.
     if (cursor !== undefined) return cursor.offsets[at] ?? 0;
     const { nextOffset } = topic.partition(at);
-    return (
-      timed?.[i] ?? (offset === undefined ? past * nextOffset : Math.min(offset + past, nextOffset))
-    );
+    const found = timed?.[i] ?? (offset === undefined ? past * nextOffset : offset + past);
+    // A page backwards begins at the stable end at most, so the newer pages must begin there too.
+    return Math.min(found, past === 1 ? nextOffset : topic.writtenOffset(at));
   };
   return succeed(new Map(partitions.map((at, i) => [at, offsetOf(at, i)])));
 }

@@ -236,9 +236,13 @@ function findStart(
     return succeed(isResumed && !isSure ? "unsure" : { topic: undefined, offsets: [] });
   const ranges = partitionsOf(topic, path.partition).map((partition) => {
     const { startOffset, nextOffset } = topic.partition(partition);
-    return { startOffset, nextOffset, wanted: offsetOf(partition) ?? nextOffset };
+    return {
+      startOffset,
+      end: topic.writtenOffset(partition),
+      wanted: offsetOf(partition) ?? nextOffset,
+    };
   });
-  if (isResumed && ranges.some(({ wanted, nextOffset }) => wanted > nextOffset))
+  if (isResumed && ranges.some(({ wanted, end }) => wanted > end))
     return succeed(isSure ? fromStart(topic, ranges) : "unsure");
   const removed = ranges.find(
     ({ wanted, startOffset }) =>

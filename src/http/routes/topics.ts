@@ -231,7 +231,23 @@ function describe({ monitor }: HttpServices, topic: HeldTopic, isBrief = false):
   const { broker, id, partitions } = topic;
   const ranges = Array.from({ length: partitions }, (_, partition) => {
     const { startOffset, nextOffset, bytes } = topic.partition(partition);
-    return { partition, start_offset: startOffset, next_offset: nextOffset, bytes };
+    const aborted = nextOffset - startOffset - topic.recordCount(partition);
+    const open = broker.transactionViews.holding(id, partition);
+    return {
+      partition,
+      start_offset: startOffset,
+      next_offset: nextOffset,
+      bytes,
+      ...(aborted > 0 && { aborted }),
+      ...(open !== undefined && {
+        open_transaction: {
+          transactional_id: open.id,
+          started_ms: open.startMs,
+          age_ms: Math.max(0, broker.now() - open.startMs),
+          held_records: topic.writtenOffset(partition) - nextOffset,
+        },
+      }),
+    };
   });
   const { ttlMs, maxBytes } = broker.retention(id);
   const { partitioner, named } = broker.topicSettings(id);
@@ -254,7 +270,7 @@ function describe({ monitor }: HttpServices, topic: HeldTopic, isBrief = false):
       default_retention: { ttl_ms: general.ttlMs, max_bytes: general.maxBytes },
     }),
     ...(isBrief && {
-      records: ranges.reduce((sum, range) => sum + range.next_offset - range.start_offset, 0),
+      records: ranges.reduce((sum, range) => sum + topic.recordCount(range.partition), 0),
       bytes: ranges.reduce((sum, range) => sum + range.bytes, 0),
     }),
     partition_details: isBrief ? [] : ranges,

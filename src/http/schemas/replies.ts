@@ -4,6 +4,7 @@
 import * as v from "valibot";
 import { ERROR_CODES } from "../../model/errors.ts";
 import { PARTITIONERS } from "../../topics/mod.ts";
+import { transactionFields } from "./kafka-transactions.ts";
 
 /** Schema of a non-negative integer. */
 export const count = v.pipe(v.number(), v.integer(), v.minValue(0));
@@ -327,7 +328,13 @@ const topicEntries = {
   bytes: v.optional(v.pipe(count, v.description("Only with `brief`: bytes of all partitions."))),
   ...rates,
   partition_details: v.array(
-    v.strictObject({ partition: count, start_offset: count, next_offset: count, bytes: count }),
+    v.strictObject({
+      partition: count,
+      start_offset: count,
+      next_offset: count,
+      bytes: count,
+      ...transactionFields,
+    }),
   ),
   groups: GroupPlaces,
   groups_truncated: v.optional(

@@ -35,9 +35,12 @@ async function deleteBefore(
   const topic = topicWith(call.broker, name, partition);
   if (topic === undefined) return { error: CODE.unknownTopicOrPartition };
   if (call.broker.topicSettings(topic.id).isKept) return { error: CODE.policyViolation };
-  const { startOffset, nextOffset } = new HeldTopic(call.serving, topic).partition(partition);
-  if (offset < AT_END || offset > nextOffset) return { error: CODE.offsetOutOfRange };
-  const beforeOffset = offset === AT_END ? nextOffset : offset;
+  const held = new HeldTopic(call.serving, topic);
+  const { startOffset, nextOffset } = held.partition(partition);
+  if (offset < AT_END || offset > held.writtenOffset(partition))
+    return { error: CODE.offsetOutOfRange };
+  // Records that an open transaction holds back stay. The reply tells the real start.
+  const beforeOffset = offset === AT_END ? nextOffset : Math.min(offset, nextOffset);
   if (beforeOffset <= startOffset) return { startOffset };
   const deleted = await call.serving.deadlines.bound(
     call.broker.deleteBefore({ topic: name, partition, beforeOffset }),

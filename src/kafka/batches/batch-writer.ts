@@ -101,6 +101,17 @@ export class BatchWriter {
     return true;
   }
 
+  /**
+   * Adds a batch without records, which moves a consumer on to `to`, unless all bytes would then exceed `bytesMax`. It begins
+   * after the last record, or at `from` if there is none.
+   */
+  passHole(from: number, to: number, bytesMax: number): void {
+    const first = this.length === 0 ? from : this.#lastOffset + 1;
+    if (first >= to || this.length + AT.records > bytesMax) return;
+    this.#begin(first, -1);
+    this.#lastOffset = Math.min(to - 1, first + OFFSET_DELTA_MAX);
+  }
+
   /** Ends the open batch, and returns all batches. */
   finish(): Uint8Array {
     this.#end();

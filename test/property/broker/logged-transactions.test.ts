@@ -52,6 +52,12 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
       const producer = producers[prng.below(3)]!;
       const value = `${step}`.padEnd(prng.below(900), ".");
       const choice = prng.below(100);
+      const [from, to] = [step % 37, log.length - (step % 5)];
+      const stableEnd = node.broker.partition(topicId, 0).nextOffset;
+      const counted = log.slice(Math.max(from, start), Math.max(0, Math.min(to, stableEnd)));
+      expect(node.broker.recordCount(topicId, 0, from, to)).toBe(
+        counted.filter((one) => one.value !== undefined).length,
+      );
       if (choice < 55) {
         // A plain record shares the entry, and so the chunk.
         const plain = prng.chance(0.3) ? node.send(topicId, "plain") : undefined;

@@ -83,6 +83,7 @@ describe("every write route", () => {
       "DELETE /kv/{namespace}/{key}",
       "POST /admin/backup",
       "POST /admin/compact",
+      "POST /admin/kafka/transactions/abort",
       "POST /admin/sealed/gc",
       "POST /auth/token",
       "POST /broker/commit",

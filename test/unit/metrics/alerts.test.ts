@@ -42,6 +42,10 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
   ],
   AyderDeadLetters: [{ ayder_queue_dead_total: "0+1" }, { ayder_queue_dead_total: "7" }],
   AyderJobsLost: [{ ayder_queue_lost_total: "0+1" }, { ayder_queue_lost_total: "7" }],
+  AyderTransactionHoldsReaders: [
+    { ayder_kafka_transaction_hold_seconds: "600" },
+    { ayder_kafka_transaction_hold_seconds: "30" },
+  ],
   AyderIdempotencyKeysLeaveEarly: [
     { ayder_idempotency_evictions_total: "0+1" },
     { ayder_idempotency_evictions_total: "7" },

@@ -10,6 +10,7 @@ import { Monitor } from "../../../src/monitor/mod.ts";
 import { KINDS, problemsOfNode } from "../../../src/monitor/problems.ts";
 import { Traffic } from "../../../src/serving/mod.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
+import { SimTransactor } from "../../support/sim/transactor.ts";
 
 const GIB = 2 ** 30;
 const RESOURCES = { diskBytes: 0, memoryBytes: GIB, memoryBytesMax: 4 * GIB };
@@ -33,6 +34,23 @@ function watched() {
   const said = () => monitor.problems().flatMap(({ topic, message }) => (topic ? message : []));
   return { node, traffic, monitor, pass, write, said };
 }
+
+test("a transaction is a problem once it has held readers for a minute, until it ends", () => {
+  const { node, pass, said } = watched();
+  const producer = new SimTransactor(() => node, "billing-1");
+  producer.write(node.topic("orders"), 0, ["open"]);
+  node.clock.pass(30_000);
+  pass(2);
+  expect(said()).toEqual([]);
+  node.clock.pass(100_000);
+  pass(2);
+  expect(said()).toEqual([
+    "Transaction billing-1 has been open for 2 minutes, and holds back the readers of orders.",
+  ]);
+  producer.end(false);
+  pass(2);
+  expect(said()).toEqual([]);
+});
 
 test("rates follow the records, and return to 0", () => {
   const { node, traffic, monitor, pass, write } = watched();

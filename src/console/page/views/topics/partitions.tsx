@@ -10,9 +10,12 @@ import { Field } from "../../parts/field.tsx";
 import { Badge, Bar, Card, Empty, Shown } from "../../parts/layout.tsx";
 import { Pager, Table } from "../../parts/table.tsx";
 
-/** The number of readable offsets of a partition. */
-export const recordsOf = ({ start_offset: start, next_offset: next }: Fields): number =>
-  next - start;
+/** The number of readable offsets of a partition that are not aborted. */
+export const recordsOf = ({
+  start_offset: start,
+  next_offset: next,
+  aborted = 0,
+}: Fields): number => next - start - aborted;
 
 const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
   <FormButton

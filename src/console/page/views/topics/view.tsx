@@ -12,6 +12,7 @@ import { isCompacted } from "./note.ts";
 import { Partitions, recordsOf } from "./partitions.tsx";
 import { keptOf } from "./retention.ts";
 import { Settings } from "./settings.tsx";
+import { OpenTransactions } from "./transactions.tsx";
 import { WriteMessage } from "./write.tsx";
 import "./topics.css";
 
@@ -61,6 +62,7 @@ function Topic({
         {(topic) => (
           <div class="topic" key={topic.topic_id}>
             <TopicFigures topic={topic} />
+            <OpenTransactions topic={topic} />
             <Tabs current={tab} tabs={tabs} />
             {tab === "messages" && <Messages topic={topic} query={query} />}
             {tab === "partitions" && <Partitions topic={topic} />}

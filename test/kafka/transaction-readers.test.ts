@@ -1,0 +1,257 @@
+// The readers of a running node beside open and aborted transactions, on the binary, and the operator's view of them.
+
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { DELETE_RECORDS } from "../../src/kafka/admin/records.ts";
+import { CODE } from "../../src/kafka/codes.ts";
+import { FETCH } from "../../src/kafka/fetch.ts";
+import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
+import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import { decodeBatches } from "../support/kafka-batch.ts";
+import { transactor } from "../support/kafka-transactor.ts";
+import { type RunningNode, runCommand, startNode, waitUntil } from "../support/process/node.ts";
+import { call, createTopic, metrics } from "../support/process/node-client.ts";
+
+setDefaultTimeout(60_000);
+
+const directory = temporaryDirectory();
+let node: RunningNode;
+let client: KafkaClient;
+
+beforeAll(async () => {
+  const env = { ...KAFKA_ENV, RF_BEARER_TOKENS: "dev,writer@write" };
+  node = await startNode({ dataDir: directory.path, env });
+  client = await KafkaClient.connect(await kafkaPort(node));
+});
+
+afterAll(async () => {
+  await node.kill("SIGKILL");
+  directory.clean();
+});
+
+async function ask(path: string, body?: object | string) {
+  const text = typeof body === "object" ? JSON.stringify(body) : body;
+  const reply = await call(
+    node.url,
+    path,
+    text === undefined ? {} : { method: "POST", body: text },
+  );
+  return JSON.parse(await reply.text());
+}
+
+const put = (topic: string, value: string, partition = 0) =>
+  ask(`/broker/topics/${topic}/produce?partition=${partition}`, value);
+
+/** Makes a topic from a plan of its partition 0: a number is so many aborted records, "open" opens a transaction. */
+async function filled(name: string, plan: readonly (string | number)[], partitions = 1) {
+  await createTopic(node.url, name, partitions);
+  const producer = await transactor(() => client, name, { isVersionTwo: true });
+  for (const step of plan)
+    if (step === "open") expect(await producer.send(0, step)).toBe(0);
+    else if (typeof step === "string") await put(name, step);
+    else {
+      expect(await producer.send(0, Array(step).fill({ value: "aborted" }))).toBe(0);
+      expect(await producer.end(false)).toBe(0);
+    }
+  return producer;
+}
+
+const valuesOf = ({ messages }: { messages: { value: string }[] }): string[] =>
+  messages.map(({ value }) => value);
+
+const partOf = <T>({ topics }: { topics: readonly { partitions: readonly T[] }[] }): T =>
+  only(only(topics).partitions);
+
+async function fetched(name: string, offset: number, isolation = 0, waitMs = 0) {
+  const topics = [{ name, partitions: [{ index: 0, offset, maxBytes: 1 << 20 }] }];
+  const request = { waitMs, minBytes: 1, maxBytes: 1 << 20, isolation, topics };
+  using own = await KafkaClient.connect(await kafkaPort(node));
+  const part = partOf(await own.ask(FETCH, request));
+  const bytes = Buffer.from(part.records ?? []);
+  let position = offset;
+  for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8))
+    position = Number(bytes.readBigInt64BE(at)) + bytes.readInt32BE(at + 23) + 1;
+  return { ...part, position, values: decodeBatches(bytes).map(({ value }) => `${value}`) };
+}
+
+async function listed(name: string, timeMs: number, isolation = 0): Promise<number> {
+  const topics = [{ name, partitions: [{ index: 0, timeMs }] }];
+  return partOf(await client.ask(LIST_OFFSETS, { isolation, topics })).offset;
+}
+
+test.each([0, 1])("a fetch at isolation %d passes holes, and shows both ends", async (level) => {
+  const name = `fetch-${level}`;
+  const producer = await filled(name, [2, "one", 3, "open", "two"]);
+  const ends = { error: 0, endOffset: 8, stableOffset: 6 };
+
+  expect(await fetched(name, 0, level)).toMatchObject({ ...ends, values: ["one"], position: 6 });
+  expect(await fetched(name, 4, level)).toMatchObject({ ...ends, values: [], position: 6 });
+  expect(await fetched(name, 8, level)).toMatchObject({ ...ends, values: [], position: 8 });
+  expect((await fetched(name, 9, level)).error).toBe(CODE.offsetOutOfRange);
+  expect(await listed(name, -1, level)).toBe(level === 0 ? 8 : 6);
+  expect([await listed(name, 1, level), await listed(name, -3, level)]).toEqual([2, 2]);
+
+  const waiting = fetched(name, 7, level, 30_000);
+  await producer.end(true);
+  expect(await waiting).toMatchObject({ error: 0, values: ["two"], stableOffset: 8 });
+});
+
+test("lag and record counts leave out aborted offsets", async () => {
+  await filled("counts", ["one", 4, "two", 3]);
+  const commit = (offset: number) =>
+    ask("/broker/commit", { topic: "counts", group: "g", partition: 0, offset });
+
+  await commit(0);
+  const behind = await ask("/broker/groups/counts/g");
+  expect(behind.lag).toBe(1);
+  expect(behind.lag_ms).toBeLessThan(600_000);
+  await commit(5);
+
+  expect(await ask("/broker/groups/counts/g")).toMatchObject({ lag: 0, lag_ms: 0 });
+  expect(await metrics(node.url, ["ayder_group_lag_records"])).toEqual([0]);
+  expect(await ask("/broker/topics/counts")).toMatchObject({
+    partition_details: [{ next_offset: 9, aborted: 7 }],
+    groups: [{ lag: 0 }],
+  });
+  expect((await ask("/broker/topics?prefix=counts&brief=1")).topics[0].records).toBe(2);
+  const deleted = await call(node.url, "/broker/topics/counts", { method: "DELETE" });
+  expect(await deleted.json()).toMatchObject({ deleted_count: 2 });
+});
+
+test("pages of messages cross holes in both directions", async () => {
+  await filled("pages", [3, "one", 5000, "two", 3, "open"]);
+  const page = (query: string) => ask(`/broker/topics/pages/messages${query}`);
+
+  const newest = await page("?limit=1");
+  expect([valuesOf(newest), newest.older, newest.newer]).toEqual([["two"], 1, 0]);
+  const oldest = await page(`?limit=1&cursor=${newest.older_cursor}`);
+  expect([valuesOf(oldest), oldest.older, oldest.newer]).toEqual([["one"], 0, 1]);
+  expect(valuesOf(await page("?order=oldest"))).toEqual(["one", "two"]);
+  for (const offset of [0, 4, 5007, 5008])
+    expect((await page(`/0/${offset}`)).error).toBe("not_found");
+});
+
+test("a long poll waits for records, not for offsets", async () => {
+  const producer = await filled("poll", [3, "open", "behind"]);
+  const atHole = ask("/broker/consume/poll/g/0?wait_ms=30000");
+  const between = ask("/broker/consume/poll/g/0?wait_ms=30000&offset=4");
+  await waitUntil(
+    "two long polls",
+    async () => only(await metrics(node.url, ["ayder_http_long_polls"])) === 2 || undefined,
+  );
+
+  await producer.end(false);
+
+  expect([valuesOf(await atHole), valuesOf(await between)]).toEqual([["behind"], ["behind"]]);
+});
+
+test("a tail that resumes between the two ends waits there", async () => {
+  const producer = await filled("tail", ["one", "open", "two", "three"]);
+  const headers = {
+    authorization: "Bearer dev",
+    accept: "text/event-stream",
+    "last-event-id": "2",
+  };
+  const { body } = await fetch(`${node.url}/broker/tail/tail/0`, { headers });
+  await producer.end(true);
+
+  let text = "";
+  for await (const piece of body ?? []) {
+    text += Buffer.from(piece);
+    if (text.includes("three")) break;
+  }
+
+  expect(text.match(/(?<="value":")\w+/g)).toEqual(["three"]);
+});
+
+test("SQL and queries count records, and keep an offset between the two ends", async () => {
+  const producer = await filled("rows", ["1", "2", 50, "3", 50, "open", "4"]);
+  const sql = (more: object) =>
+    ask("/broker/sql", { sql: 'select offset from "rows" order by 1', ...more });
+
+  expect((await sql({ records_max: 2 })).rows).toEqual([[1], [52]]);
+  expect(await sql({ from_offsets: { rows: [104] } })).toMatchObject({
+    rows: [],
+    stats: { tables: { rows: { next_offsets: [104] } } },
+  });
+  const query = { source: { topic: "rows", partition: 0, offset: 104 } };
+  expect(await ask("/broker/query", query)).toMatchObject({ rows: [], next_offset: 104 });
+  await producer.end(true);
+  expect((await sql({ from_offsets: { rows: [104] } })).rows).toEqual([[104]]);
+});
+
+test("a read of one partition gives SQL no hidden record of another", async () => {
+  const producer = await filled("passed", [], 2);
+  await put("passed", "good");
+  await producer.send(0, "aborted", 1);
+  await producer.end(false);
+  await put("passed", "good", 1);
+  await producer.send(0, "open", 1);
+  await put("passed", "good");
+
+  const { rows } = await ask("/broker/sql", { sql: "select cast(value as text) from passed" });
+
+  expect(rows).toEqual(Array(3).fill(["good"]));
+  await producer.end(false);
+});
+
+test("a group may name a held offset, but latest and a search by time skip nothing new", async () => {
+  const producer = await filled("moved", ["one", "open", "two"]);
+  const reset = async (to: unknown) =>
+    (await ask("/broker/groups/moved/g/reset", { to })).partitions[0].committed_offset;
+
+  expect([await reset("latest"), await reset({ offset: 99 })]).toEqual([0, 0]);
+  expect(await reset({ time_ms: Date.now() + 60_000 })).toBe(2);
+  expect(await reset({ offset: 2 })).toBe(1);
+  await ask("/broker/commit", { topic: "moved", group: "g", partition: 0, offset: 2 });
+  expect((await ask("/broker/groups/moved/g")).partitions).toMatchObject([
+    { committed_offset: 2, lag: 0 },
+  ]);
+  expect(
+    (await ask("/broker/topics/moved/produce?partition=0&expected_offset=3", "x")).offset,
+  ).toBe(3);
+  await producer.end(true);
+});
+
+test("no deletion passes the stable end", async () => {
+  const producer = await filled("kept", ["one", "two", "open", "three"]);
+  const topics = [{ name: "kept", partitions: [{ index: 0, offset: 4 }] }];
+
+  const deleted = partOf(await client.ask(DELETE_RECORDS, { topics }));
+  await ask("/broker/delete-before", { topic: "kept", partition: 0, before_offset: 99 });
+  await ask("/admin/sealed/gc", { max_age_ms: 1, max_bytes: 1 });
+
+  expect(deleted).toMatchObject({ error: 0, startOffset: 2 });
+  await producer.end(true);
+  expect(valuesOf(await ask("/broker/consume/kept/g"))).toEqual(["open", "three"]);
+});
+
+test("an operator finds the transaction that holds readers back, and aborts it", async () => {
+  const producer = await filled("held", ["one", "open", "two"]);
+  const path = "/admin/kafka/transactions/abort";
+  const command = (...words: string[]) => runCommand(["transactions", ...words, "--url", node.url]);
+  const heldFor = async () =>
+    only(await metrics(node.url, ["ayder_kafka_transaction_hold_seconds"]));
+
+  const { open_transaction: open } = (await ask("/broker/topics/held")).partition_details[0];
+  expect(open).toMatchObject({ transactional_id: "held", held_records: 2 });
+  const lines = (await command()).out.trim().split("\n");
+  expect(JSON.parse(lines.at(-1) ?? "")).toMatchObject({
+    transactional_id: "held",
+    started_ms: open.started_ms,
+    partitions: [{ topic: "held", partition: 0, offset: 1 }],
+  });
+  expect(await heldFor()).toBeGreaterThan(0);
+  const body = { transactional_id: "held", started_ms: open.started_ms - 1 };
+  expect((await ask(path, body)).error).toBe("not_found");
+  const headers = { authorization: "Bearer writer" };
+  expect((await fetch(node.url + path, { method: "POST", headers, body: "{}" })).status).toBe(403);
+
+  for (const line of lines)
+    expect((await command("abort", JSON.parse(line).transactional_id)).code).toBe(0);
+
+  expect(valuesOf(await ask("/broker/consume/held/g"))).toEqual(["one", "two"]);
+  expect(await producer.end(true)).toBe(CODE.producerFenced);
+  expect((await ask(path, { transactional_id: "held" })).error).toBe("not_found");
+  expect(await heldFor()).toBe(0);
+});

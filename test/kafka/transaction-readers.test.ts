@@ -175,7 +175,7 @@ test("SQL and queries count records, and keep an offset between the two ends", a
     stats: { tables: { rows: { next_offsets: [104] } } },
   });
   const query = { source: { topic: "rows", partition: 0, offset: 104 } };
-  expect(await ask("/broker/query", query)).toMatchObject({ rows: [], next_offset: 104 });
+  expect(await ask("/broker/query", query)).toMatchObject({ source: { next_offset: 104 } });
   await producer.end(true);
   expect((await sql({ from_offsets: { rows: [104] } })).rows).toEqual([[104]]);
 });

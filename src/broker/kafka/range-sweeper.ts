@@ -61,8 +61,9 @@ export class RangeSweeper {
     const start = topic.startOffset[partition] ?? 0;
     let floor = Math.max(start, topic.packedEnd[partition] ?? 0);
     // A group that has committed the last record would lag behind a hole at the end for good.
-    for (const [first, next] of topic.ranges.get(partition)?.aborted(start, floor) ?? [])
-      if (next === topic.nextOffset[partition]) floor = first;
+    const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
+    for (const [first, next] of ranges?.aborted(start, floor) ?? [])
+      if (ranges?.abortedTo(next, end) === end) floor = first;
     // A queue would count the holes ahead of it as ready, or as lost.
     for (const queue of this.#replica.state.queues.all(topic.id))
       floor = Math.min(floor, queue.nextOf(partition));

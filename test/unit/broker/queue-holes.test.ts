@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
+import { runFor, startTiering } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
@@ -71,6 +72,49 @@ test("deleted holes are no lost jobs", () => {
 
   expect(jobs.offsets()).toEqual([6]);
   expect(jobs.status().lost).toBe(1);
+});
+
+const SMALL_FILES = {
+  limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 },
+  tuning: { broker: { retentionPassMs: 0 } },
+};
+
+test("a queue passes a large aborted range without reading it", () => {
+  const jobs = new Jobs({}, 1, NO_LIMIT, SMALL_FILES);
+  const producer = new SimTransactor(() => jobs.node, "p");
+  for (let i = 0; i < 200; i++) producer.write(jobs.topicId, 0, Array(5).fill("x".repeat(1000)));
+  producer.end(false);
+  jobs.put("job");
+
+  expect(jobs.offsets()).toEqual([1000]);
+  expect(jobs.node.replica.log.reader.files.diskBytes).toBeLessThan(50_000);
+});
+
+test("holes in packs are no jobs, and the last one is no lag", () => {
+  const jobs = new Jobs({ leaseMs: 600_000 }, 1, NO_LIMIT, SMALL_FILES);
+  const { node, topicId } = jobs;
+  const { queues } = node.broker;
+  for (const text of ["one", "two"]) {
+    jobs.put(text);
+    abort(jobs, 4);
+  }
+  const filler = node.topic("filler");
+  for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
+  startTiering(node, {});
+  runFor(node, 60_000);
+  expect(node.broker.localStart(topicId, 0)).toBe(10);
+
+  expect(jobs.status().ready).toBe(2);
+  expect(jobs.offsets()).toEqual([0, 5]);
+  runFor(node, 5000);
+  expect(node.replica.state.transactions.rangeCount).toBe(1);
+  expect(node.broker.recordCount(topicId, 0, 6)).toBe(0);
+
+  node.good(queues.delete("jobs", "g"));
+  node.good(queues.set({ ...QUEUE, settings: {}, from: "earliest" }));
+  expect(found(jobs, "ready")).toEqual([0, 5]);
+  expect(jobs.offsets()).toEqual([0, 5]);
+  expect(jobs.status()).toMatchObject({ ready: 0, lost: 0 });
 });
 
 test("the list of dead jobs and a redrive pass holes among the letters", () => {

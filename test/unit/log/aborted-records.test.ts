@@ -1,10 +1,12 @@
-// What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export and repair.
+// What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export, restore and repair.
 
 import { expect, test } from "bun:test";
 import { decodeText } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { succeed } from "../../../src/lib/result.ts";
 import { backupOf } from "../../../src/log/backup/directory-backup.ts";
+import { readParts } from "../../../src/log/backup/reader.ts";
+import { Restore } from "../../../src/log/backup/restore.ts";
 import { StoredTopic } from "../../../src/log/backup/stored-topic.ts";
 import { openBackup } from "../../../src/log/backup/verify.ts";
 import { planRepair, Salvage } from "../../../src/log/mod.ts";
@@ -129,12 +131,15 @@ function exported(node: SimNode, topic?: string): string[] {
   return values;
 }
 
-function restored(node: SimNode): string[] {
+function backupFrom(node: SimNode) {
   const bytes = Buffer.concat([...backupOf(node.disk.files, {})].map((piece) => piece.slice()));
   const read = (position: number, into: Uint8Array) =>
     bytes.copy(into, 0, position, position + into.length);
-  const backup = { name: "the backup", bytes: bytes.length, read };
-  const { head, files } = openBackup(backup, undefined, () => undefined);
+  return { name: "the backup", bytes: bytes.length, read };
+}
+
+function restored(node: SimNode): string[] {
+  const { head, files } = openBackup(backupFrom(node), undefined, () => undefined);
   return [...new StoredTopic(files, "t", head).records()].map(({ value }) => decodeText(value!));
 }
 
@@ -180,4 +185,36 @@ test("a repair aborts the open transaction, whose later batches may be lost", ()
   expect(() => producer.end(true)).toThrow("producerFenced");
   expect(node.replica.state.transactions.openCount).toBe(0);
   expect(exported(node, "t").filter((value) => value.includes("half"))).toEqual([]);
+});
+
+test("a restored log aborts the open transaction, and fences its producer", () => {
+  let node = SimNode.ready(simDisk(), OPTIONS);
+  const topic = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  producer.write(topic, 0, ["first half"]);
+  node.produce(topic, "plain");
+  const disk = simDisk(2);
+  const restore = new Restore(disk.files, { nodeId: "node1", randomId: () => "7".repeat(32) });
+  readParts(backupFrom(node), undefined, restore, () => undefined);
+  restore.finish();
+  node = SimNode.ready(disk, OPTIONS);
+
+  node.until(() => node.replica.state.transactions.openCount === 0);
+
+  expect(() => producer.end(true)).toThrow("producerFenced");
+  expect(node.texts(topic)).toEqual(["plain"]);
+});
+
+test("a full disk refuses a batch, but not the commit", () => {
+  const node = SimNode.ready(simDisk(), OPTIONS);
+  const topic = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  producer.write(topic, 0, ["stored"]);
+  node.disk.files.freeBytesLimit = node.replica.log.counts.reserveBytes - 1;
+  node.until(() => node.broker.status().readOnly);
+
+  expect(() => producer.write(topic, 0, ["refused"])).toThrow();
+  producer.end(true);
+
+  expect(node.texts(topic)).toEqual(["stored"]);
 });

@@ -131,6 +131,8 @@ export interface BrokerTuning {
   readonly advertiseAgainMs: number;
   /** Milliseconds after which a ready node without a listener withdraws the address that it had before. */
   readonly withdrawAfterMs: number;
+  /** A node that runs sends each other node a report within this time. */
+  readonly heardMs: number;
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
   /** A new leader gives each open transaction at least this many more milliseconds. */
@@ -232,6 +234,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   backlogBytes: 4 << 20,
   advertiseAgainMs: 250,
   withdrawAfterMs: 2000,
+  heardMs: 2000,
   transactionMsMax: 900_000,
   stagedBytesMax: 64 << 20,
   transactionGraceMs: 60_000,

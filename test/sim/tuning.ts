@@ -147,6 +147,7 @@ const BROKER: Choices<BrokerTuning> = {
   backlogBytes: [0, 1000],
   advertiseAgainMs: [0, 1000],
   withdrawAfterMs: [0],
+  heardMs: [],
   transactionMsMax: [],
   stagedBytesMax: [3000],
   transactionalIdsMax: [],

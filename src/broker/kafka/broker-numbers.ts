@@ -29,9 +29,6 @@ interface Advertised extends Omit<KafkaBroker, "state"> {
   readonly clusterId: string;
 }
 
-/** A node that runs sends each other node a report within this time. */
-const HEARD_MS = 2000;
-
 /** The address of a node that no longer has a listener. */
 const WITHDRAWN: KafkaAddress = { host: "", port: 0 };
 
@@ -85,7 +82,7 @@ export class BrokerNumbers {
     const { state } = this.views.find((view) => view.nodeId === nodeId) ?? {};
     if (nodeId === raft.leaderId || (state !== "down" && state !== "behind")) return "inSync";
     // The view is a moment old, and a node that has just come back must be found at once.
-    const isHeard = nodeId === self.nodeId || time.silentMs(nodeId) < HEARD_MS;
+    const isHeard = nodeId === self.nodeId || time.silentMs(nodeId) < this.#tuning.heardMs;
     return state === "down" && !isHeard ? "down" : "behind";
   }
 

@@ -89,6 +89,11 @@ export class ClassicCoordinator {
     this.#host.changed(name);
   }
 
+  /** Forgets a group that has neither members nor positions. */
+  forgetUnused(name: string): void {
+    if (this.group(name)?.isVacant && !this.#host.hasPositions(name)) this.forget(name);
+  }
+
   tick(nowMs: number): void {
     if (nowMs < this.#scanMs) return;
     this.#scanMs = nowMs + this.#tuning.sessionScanMs;

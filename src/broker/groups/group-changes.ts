@@ -324,7 +324,10 @@ export class GroupChanges {
       );
     }
     for (const partition of partitions) this.#groupCommits.delete(topic.id, partition, group);
-    return this.#applied(succeed(undefined));
+    return this.#applied(succeed(undefined)).then((deleted) => {
+      if (deleted.ok) this.#members.deleted(request.group);
+      return deleted;
+    });
   }
 }
 

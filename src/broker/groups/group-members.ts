@@ -237,6 +237,11 @@ export class GroupMembers {
     );
   }
 
+  /** A group was deleted from a topic. If that was its last topic, Kafka's clients must not see it either. */
+  deleted(group: string): void {
+    this.#classic.forgetUnused(group);
+  }
+
   /** The groups that have members, once for each topic that these name. */
   *groups(): Iterable<{ readonly topicId: number; readonly group: string }> {
     yield* this.#coordinator.groups();

@@ -208,6 +208,13 @@ test("no rows remain of a deleted group, a forgotten one, or the members of a de
   granted(node.wait(groups.delete("g", () => true)));
   expect(rowBytes(node)).toBe(0);
 
+  const member = form(node, node.broker, "a");
+  node.wait(groups.commit(member, [POSITION]));
+  groups.leave("g", member);
+  node.good(node.broker.deleteGroup({ topic: "t", group: "g" }));
+  pass(node, 100);
+  expect([rowBytes(node), groups.names()]).toEqual([0, []]);
+
   form(node, node.broker, "b");
   node.good(ask(node.broker, topicId, "w").confirmed);
   node.good(node.broker.deleteTopic(node.broker.topic("t")!));

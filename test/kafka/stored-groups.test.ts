@@ -85,11 +85,12 @@ async function startSingle(dataDir: string) {
   return { ...node, host: "127.0.0.1", port: await kafkaPort(node) };
 }
 
-test("members go on after a transfer and after a kill of the leader", async () => {
+/** Starts three nodes with Kafka listeners. */
+async function startThree() {
   const ports: number[] = [];
   const hosts: string[] = [];
   const envOf = (number: number) => ({ RF_KAFKA_ADDR: `${hosts[number]}:${ports[number]}` });
-  await using cluster = await makeCluster({ envOf });
+  const cluster = await makeCluster({ envOf });
   for (const { raftHost, raftPort, url } of cluster.nodes) {
     const taken = [raftPort, Number(new URL(url).port)];
     hosts.push(raftHost);
@@ -104,6 +105,12 @@ test("members go on after a transfer and after a kill of the leader", async () =
       const reply = await client.ask(HEARTBEAT, { group: "none" }).catch(() => undefined);
       return reply?.error === CODE.unknownMemberId ? leader : undefined;
     });
+  return { cluster, listenersOf, [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]() };
+}
+
+test("members go on after a transfer and after a kill of the leader", async () => {
+  await using three = await startThree();
+  const { cluster, listenersOf } = three;
   const members = await form(await listenersOf(await cluster.leader()));
 
   await cluster.transfer(await cluster.follower());
@@ -113,6 +120,40 @@ test("members go on after a transfer and after a kill of the leader", async () =
   await second.kill();
   await members.goOn(await listenersOf(await cluster.leader(cluster.running)));
   await cluster.same();
+});
+
+test("a group of 1,000 members and 50 MB goes on after a kill of the leader", async () => {
+  await using three = await startThree();
+  const { cluster, listenersOf } = three;
+  const first = await cluster.leader();
+  const leader = await listenersOf(first);
+  using clients = new DisposableStack();
+  const protocols = [{ name: "p", metadata: new Uint8Array(40_000) }];
+  const request = { group: "g", sessionMs: SESSION_MS, rebalanceMs: SESSION_MS, protocols };
+  const enter = (client: KafkaClient, memberId = "") =>
+    client.ask(JOIN_GROUP, { ...request, memberId, protocolType: "connect" }, 3);
+  const all = Array.from({ length: 1000 }, () => clients.use(new KafkaClient(connect(leader))));
+  // The rebalance waits for the first member, so all joins wait at once, with more bytes than requests may take.
+  const { memberId: firstId } = await enter(all[0]!);
+  const others = all.slice(1).map((client) => enter(client));
+  await cluster.until("all have joined", async () => {
+    const text = await (await call(leader.url, "/metrics")).text();
+    return text.includes("\nayder_kafka_group_members 1000\n") || undefined;
+  });
+  const joined = await Promise.all([enter(all[0]!, firstId), ...others]);
+  const members = joined.map(({ generation, memberId }) => ({ group: "g", generation, memberId }));
+  const assignmentAt = (i: number) => Buffer.alloc(10_000, `${i} `);
+  const assignments = members.map(({ memberId }, i) => ({ memberId, assignment: assignmentAt(i) }));
+  const at = joined.findIndex(({ memberId, leaderId }) => memberId === leaderId);
+  expect((await all[at]!.ask(SYNC_GROUP, { ...members[at], assignments })).error).toBe(CODE.none);
+
+  await first.kill();
+  using client = new KafkaClient(connect(await listenersOf(await cluster.leader(cluster.running))));
+  for (const [i, member] of members.entries()) {
+    const { error, assignment } = await client.ask(SYNC_GROUP, member);
+    expect([error, assignmentAt(i).equals(assignment)]).toEqual([CODE.none, true]);
+  }
+  expect((await enter(client)).error).toBe(CODE.groupMaxSizeReached);
 });
 
 test("members go on after a stop and after a kill of a single node, but not in a restored backup", async () => {

@@ -1,6 +1,6 @@
 // The requests with which a client finds its group's coordinator, joins the group, stays in it and leaves it.
 
-import { api, type Call } from "../api.ts";
+import { api, type Call, type ConnectionCall } from "../api.ts";
 import { CODE } from "../codes.ts";
 import {
   bool,
@@ -107,14 +107,14 @@ export const JOIN_GROUP = api({
     memberId: string,
     members: listOf({ memberId: string, instanceId: since(5, nullable(string)), metadata: bytes }),
   }),
-  async handle({ reason: _, ...request }, call) {
+  handle({ reason: _, ...request }, call: ConnectionCall) {
     const { memberId, instanceId, sessionMs, rebalanceMs } = request;
     const { version, clientId, clientHost } = call;
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate), memberId };
     const prefix = (instanceId ?? clientId).slice(0, ID_PREFIX_CHARS_MAX).toWellFormed();
     const freshId = `${prefix}-${crypto.randomUUID()}`;
-    const joined = await call.broker.kafkaGroups.join(
+    const joining = call.broker.kafkaGroups.join(
       {
         ...request,
         instanceId: instanceId ?? undefined,
@@ -127,11 +127,13 @@ export const JOIN_GROUP = api({
       },
       coversOf(call),
     );
-    if (joined.ok) return joined.value;
-    return {
-      error: codeOfGroup(joined.error),
-      memberId: joined.error === "memberIdRequired" ? freshId : memberId,
-    };
+    // The group has its own copy. Joins that kept the memory of requests while they wait would shut the last members out.
+    call.letNextBegin(0);
+    return joining.then((joined) => {
+      if (joined.ok) return joined.value;
+      const id = joined.error === "memberIdRequired" ? freshId : memberId;
+      return { error: codeOfGroup(joined.error), memberId: id };
+    });
   },
 });
 

@@ -214,7 +214,7 @@ export const CLIENT_COMMANDS = {
       { name: "id", summary: "The producer's transactional.id.", isOptional: true },
     ],
     options: CLIENT_OPTIONS,
-    examples: ["ayder transactions", "ayder transactions abort billing-1"],
+    examples: ["ayder transactions", "ayder transactions abort billing-1 --curl"],
   },
   queue: {
     summary: "Create and show work queues, and run a command for each message.",

@@ -98,6 +98,8 @@ export class Salvage {
   readonly #files: SalvageableFiles;
   readonly #names = new Map<number, string>();
   readonly #deleted = new Set<number>();
+  /** The topics of a whole base. It has no commands for those that were deleted before it. */
+  #based = { idMax: 0, topicIds: new Set<number>() };
   /** The first offset of each partition that is neither deleted nor packed. */
   readonly #floors = new Map<number, number>();
   /** For each partition, the offset after the last record that was salvaged. */
@@ -143,7 +145,12 @@ export class Salvage {
 
   #topicIds(): ReadonlySet<number> {
     const named = [...this.#names].filter(([, name]) => name === this.#topic);
-    return new Set(named.map(([topicId]) => topicId)).difference(this.#deleted);
+    return new Set(named.map(([topicId]) => topicId).filter((id) => !this.#isDeleted(id)));
+  }
+
+  #isDeleted(topicId: number): boolean {
+    const { idMax, topicIds } = this.#based;
+    return this.#deleted.has(topicId) || (topicId <= idMax && !topicIds.has(topicId));
   }
 
   /** Yields all intact records, in offset order within each partition, with holes for those of open and aborted transactions. Scans each file twice. Throws `FileError`. */
@@ -173,7 +180,7 @@ export class Salvage {
   #miss(key: number, endOffset: number): void {
     const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
     const offset = Math.max(this.#ends.get(key) ?? 0, this.#floors.get(key) ?? 0);
-    if (offset >= endOffset || this.#deleted.has(topicId)) return;
+    if (offset >= endOffset || this.#isDeleted(topicId)) return;
     const partition = key % PARTITIONS_PER_TOPIC_MAX;
     this.missing.push({ topicId, topic: this.#names.get(topicId), partition, offset, endOffset });
   }
@@ -188,7 +195,7 @@ export class Salvage {
     const { topicId, partition, chunkBaseOffset: baseOffset, chunkCount: count } = commands;
     const key = partitionKey(topicId, partition);
     const firstOffset = Math.max(this.#ends.get(key) ?? 0, this.#floors.get(key) ?? 0, baseOffset);
-    if (this.#deleted.has(topicId) || baseOffset + count <= firstOffset) return undefined;
+    if (this.#isDeleted(topicId) || baseOffset + count <= firstOffset) return undefined;
     if (end > bytes.length || crc32(bytes.subarray(start, end)) !== commands.chunkChecksum) {
       this.damagedPlaces += 1;
       return undefined;
@@ -209,12 +216,17 @@ export class Salvage {
       if (kind !== "base" && kind !== "delta") continue;
       try {
         const reader = new StateFileReader(this.#files, name);
+        const topicIds = new Set<number>();
         while (reader.next()) {
           const { bytes, view, start, bodyEnd } = reader.item;
+          if (reader.item.kind === COMMAND.topicCreated) topicIds.add(reader.item.topicId);
           commands.reset(bytes, view, start, bodyEnd);
           while (commands.next()) this.#note(commands, reader.header.chain.index, true);
         }
-        if (kind === "base") this.#transactions.restOn(reader.header.chain.index);
+        if (kind !== "base") continue;
+        this.#transactions.restOn(reader.header.chain.index);
+        if (reader.header.topicIdMax >= this.#based.idMax)
+          this.#based = { idMax: reader.header.topicIdMax, topicIds };
       } catch (error) {
         if (!(error instanceof FileError) || error.kind !== "damaged") throw error;
         this.damagedPlaces += 1;

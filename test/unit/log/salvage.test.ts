@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import type { Files } from "../../../src/log/disk.ts";
+import { nameOf } from "../../../src/log/live-segment.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -100,4 +101,23 @@ test("only records in an unreadable sector are missing", () => {
   expect(damaged).toBeGreaterThan(0);
   expect(missing.length).toBeLessThan(10);
   expect(missing.some((record) => record.includes("kept 40"))).toBe(true);
+});
+
+test("a deleted topic stays deleted when only the base tells that", () => {
+  const node = SimNode.ready(simDisk(), { limits: { ...SMALL.limits, mergeDeltasMax: 1 } });
+  const [gone, kept] = [node.topic("gone"), node.topic("kept")];
+  const fill = (): void => {
+    for (let i = 0; i < 100; i++) node.produce(kept, "k".repeat(2000));
+    node.rest();
+  };
+  node.produce(gone, "deleted");
+  fill();
+  const files = node.disk.files;
+  const active = nameOf(node.replica.log.segments.active);
+  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+  fill();
+  // Reclaiming replaces such a segment by an archive, which has no commands.
+  files.remove(active);
+
+  expect(found(node).records.filter((record) => !record.startsWith("kept/"))).toEqual([]);
 });

@@ -49,6 +49,11 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   deletion_credited_again: 19,
   stale_compaction_point: 75,
   rejected_file_unchecked: 36,
+  passed_records_unhidden: 41,
+  queue_leases_holes: 23,
+  aborted_record_replaces: 246,
+  aborted_end_not_passed: 23,
+  aborted_records_exported: 23,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;

@@ -17,20 +17,8 @@ import { LogHolds } from "../../../src/log/holds.ts";
 import { SegmentLog } from "../../../src/log/mod.ts";
 import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
 import type { TransactionKey } from "../../../src/model/transaction.ts";
-import type { ClusterPlan } from "./plan.ts";
-
-/** Replaces properties of a prototype. Returns a function that puts the old ones back. */
-function replace<T extends object>(prototype: T, by: Partial<T> & ThisType<T>): () => void {
-  const before = Object.getOwnPropertyDescriptors(prototype);
-  Object.defineProperties(prototype, Object.getOwnPropertyDescriptors(by));
-  return () => void Object.defineProperties(prototype, before);
-}
-
-interface Stall {
-  readonly canShow: (plan: ClusterPlan) => boolean;
-  /** Plants the bug in all nodes. Returns the functions that remove it. */
-  readonly plant: () => readonly (() => void)[];
-}
+import { READER_BUGS } from "./planted-readers.ts";
+import { replace, type Stall } from "./replace.ts";
 
 /** The bugs by name. */
 export const STALLS = {
@@ -97,6 +85,7 @@ export const STALLS = {
       ];
     },
   },
+  ...READER_BUGS,
 } satisfies Record<string, Stall>;
 
 export type StallBug = keyof typeof STALLS;

@@ -9,6 +9,7 @@ import {
   putCommand,
 } from "../../model/command-codec.ts";
 import { keyedIdentityOf } from "../../model/keyed-commands.ts";
+import { kvKeyOf } from "../../model/kv-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import type { Files } from "../disk.ts";
 import type { ChainEnd } from "../format/segment.ts";
@@ -19,7 +20,8 @@ import { compareItems, copyItem, isWindowItem, replaces, StateFileWriter } from 
 /** Builds a segment's file of state changes (delta) by collecting the last change of each topic, group, key and so on. */
 export class DeltaBuilder {
   readonly #keyed = new Map<string, Uint8Array>();
-  readonly #keys = new KeyItems();
+  readonly #keys = new KeyItems(kvKeyOf);
+  readonly #keyedValues = new KeyItems(keyedIdentityOf);
   readonly #messages = new MessageItems();
   readonly #window = new ByteWriter(1 << 16);
   readonly #cursor = new CommandCursor();
@@ -35,6 +37,7 @@ export class DeltaBuilder {
         this.#topicIdMax = Math.max(this.#topicIdMax, cursor.topicId);
       if (isWindowItem(cursor.kind)) this.#window.raw(bytes.subarray(cursor.start, cursor.bodyEnd));
       else if (isKey(cursor.kind)) this.#keys.add(cursor);
+      else if (isKeyed(cursor.kind)) this.#keyedValues.add(cursor);
       else if (isMessage(cursor.kind)) this.#messages.add(cursor);
       else this.#keep(cursor);
     }
@@ -84,9 +87,9 @@ export class DeltaBuilder {
     // State changes are written in the order of their command kinds: key-value keys, work queues, queue messages and keyed commands.
     for (const item of items) if (item.kind < COMMAND.queueSet) put(item);
     this.#keys.write(writer);
-    for (const item of items) if (item.kind >= COMMAND.queueSet && !isKeyed(item.kind)) put(item);
+    for (const item of items) if (item.kind >= COMMAND.queueSet) put(item);
     this.#messages.write(writer);
-    for (const item of items) if (isKeyed(item.kind)) put(item);
+    this.#keyedValues.write(writer);
     writer.beginWindow();
     const window = this.#window.written();
     const cursor = new CommandCursor().reset(window, viewOf(window), 0, window.length);
@@ -111,9 +114,6 @@ function keyText(item: CommandCursor): string {
     case COMMAND.queueSet:
     case COMMAND.queueDeleted:
       return `queue ${item.topicId}`;
-    case COMMAND.keyedSet:
-    case COMMAND.keyedRemoved:
-      return `keyed ${keyedIdentityOf(item).toHex()}`;
     case COMMAND.configured:
     case COMMAND.featureLevel:
       return `${item.kind}`;

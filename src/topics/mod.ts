@@ -20,7 +20,6 @@ export type { Looks } from "./offset-buckets.ts";
 export { ProducerTable } from "./producers.ts";
 export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
-export type { Ranges } from "./ranges.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
 export {
   changeSettings,
@@ -45,7 +44,6 @@ export {
 } from "./topic-request.ts";
 export {
   abortedCountOf,
-  type LoggedTransaction,
   nameOfPlace,
   recordCountOf,
   recordTotalOf,

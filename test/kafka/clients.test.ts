@@ -275,7 +275,7 @@ for topic in ("shop.confluent", "foreign"):
 );
 
 test.if(hasPython("confluent-kafka", "confluent_kafka"))(
-  "confluent-kafka aborts a transaction that the node has lost, and goes on",
+  "confluent-kafka aborts a transaction, and commits one that has lost a topic",
   async () => {
     for (const topic of ["shop.txn", "shop.doomed"]) await createTopic(node.url, topic, 1);
     const program = `
@@ -283,21 +283,18 @@ import sys, urllib.request as http, confluent_kafka as kafka
 producer = kafka.Producer({"bootstrap.servers": sys.argv[1], "transactional.id": "py"})
 producer.init_transactions(60)
 producer.begin_transaction()
+producer.produce("shop.txn", b"aborted")
+producer.flush(60)
+producer.abort_transaction(60)
+producer.begin_transaction()
 for topic in ("shop.txn", "shop.doomed"):
-    producer.produce(topic, b"lost")
+    producer.produce(topic, b"kept")
 producer.flush(60)
 http.build_opener(http.ProxyHandler({})).open(
     http.Request(sys.argv[2] + "/broker/topics/shop.doomed", method="DELETE", headers={"Authorization": "Bearer dev"}))
-try:
-    producer.commit_transaction(60)
-except kafka.KafkaException as error:
-    print(error.args[0].code(), error.args[0].txn_requires_abort())
-producer.abort_transaction(60)
-producer.begin_transaction()
-producer.produce("shop.txn", b"kept")
 producer.commit_transaction(60)
 `;
-    expect(await run([PYTHON, "-c", program, address, node.url])).toBe("59 True\n");
-    expect(await readAll(node.url, "shop.txn", 0)).toMatchObject([{ offset: 0, value: "kept" }]);
+    expect(await run([PYTHON, "-c", program, address, node.url])).toBe("");
+    expect(await readAll(node.url, "shop.txn", 0)).toMatchObject([{ offset: 1, value: "kept" }]);
   },
 );

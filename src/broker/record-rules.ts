@@ -38,9 +38,10 @@ export class RecordRules {
     return this.#replica.state.featureLevel < FEATURE.exactRecords ? TOO_EARLY : undefined;
   }
 
-  /** The refusal of an event time that is too far ahead of `nowMs`, or of the log's time. */
+  /** The refusal of an event time that is too far from `nowMs`, or from the log's time. */
   timeRefusal(topic: Topic, traits: RecordTraits | undefined, nowMs?: number): Refusal | undefined {
-    return this.#leads.refusal(storedTraits(topic, traits)?.eventTimeMs ?? -1, nowMs);
+    const eventMs = storedTraits(topic, traits)?.eventTimeMs ?? -1;
+    return this.#leads.refusal(topic, eventMs, eventMs, nowMs);
   }
 
   /** Raises the time lead of a partition for an accepted event time. Call it before `Batcher.open`: it may close the entry. */

@@ -5,16 +5,20 @@
 import { ByteWriter, viewOf } from "../lib/bytes.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { FEATURE } from "../model/features.ts";
 import {
   KEYED_FIXED_BYTES,
   KEYED_TABLE,
-  LEAD_MS_MAX,
+  LEAD_MS_DEFAULT,
   LEAD_MS_MIN,
   NO_KEY,
 } from "../model/keyed-commands.ts";
 import type { Pending, Replica } from "../replica/mod.ts";
+import type { Topic } from "../topics/mod.ts";
 
 const LEAD_RESERVED_BYTES = COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + 4;
+/** The stored lead that stands for any length. */
+const UNBOUNDED = 2 ** 32 - 1;
 
 const placeOf = (topicId: number, partition: number) => ({
   table: KEYED_TABLE.timeLead,
@@ -36,16 +40,36 @@ export class TimeLeads {
   /** The lead of a partition in milliseconds. It holds for all applied records. */
   of(topicId: number, partition: number): number {
     const value = this.#replica.state.keyed.get(placeOf(topicId, partition));
-    return value === undefined ? LEAD_MS_MIN : viewOf(value).getUint32(0, true);
+    const leadMs = value === undefined ? LEAD_MS_MIN : viewOf(value).getUint32(0, true);
+    return leadMs === UNBOUNDED ? Infinity : leadMs;
   }
 
-  /** The refusal for an event time that is too far ahead; undefined for others, and for -1, which stands for none. */
-  refusal(eventMs: number, nowMs?: number): Refusal | undefined {
-    const aheadMs = eventMs < 0 ? 0 : eventMs - (nowMs ?? this.#replica.writes.entryMs);
-    if (aheadMs <= LEAD_MS_MAX) return undefined;
+  /** The refusal of event times from `earliestMs` to `latestMs` that a topic does not take. -1 stands for none. */
+  refusal(
+    { settings }: Pick<Topic, "settings">,
+    earliestMs: number,
+    latestMs: number,
+    nowMs?: number,
+  ): Refusal | undefined {
+    if (earliestMs === -1 && latestMs === -1) return undefined;
+    const { state, writes } = this.#replica;
+    const clockMs = nowMs ?? writes.entryMs;
+    const isExact = state.featureLevel >= FEATURE.exactSettings;
+    const aheadMsMax = isExact ? settings.aheadMsMax : LEAD_MS_DEFAULT;
+    if (latestMs - clockMs > aheadMsMax)
+      return refuse(
+        "event_time_ahead",
+        `The event time ${latestMs} is ${latestMs - clockMs} ms ahead of the cluster's clock: message.timestamp.after.max.ms is ${aheadMsMax}`,
+      );
+    if (earliestMs < -1 && !isExact)
+      return refuse(
+        "event_time_behind",
+        `Cannot store the event time ${earliestMs} yet: some nodes of the cluster run an older version that does not support it`,
+      );
+    if (earliestMs === -1 || clockMs - earliestMs <= settings.behindMsMax) return undefined;
     return refuse(
-      "event_time_ahead",
-      `The event time ${eventMs} is ${aheadMs} ms ahead of the cluster's clock: the limit is ${LEAD_MS_MAX} ms`,
+      "event_time_behind",
+      `The event time ${earliestMs} is ${clockMs - earliestMs} ms behind the cluster's clock: message.timestamp.before.max.ms is ${settings.behindMsMax}`,
     );
   }
 
@@ -59,9 +83,9 @@ export class TimeLeads {
     if (aheadMs <= LEAD_MS_MIN) return;
     const key = `${topicId} ${partition}`;
     if (aheadMs <= (this.#pending.get(key) ?? this.of(topicId, partition))) return;
-    // With powers of two, the lead of a partition is written at most 13 times.
+    // With powers of two, the lead of a partition is written at most 23 times.
     const leadMs = 2 ** Math.ceil(Math.log2(aheadMs));
-    const value = new ByteWriter(4).u32(leadMs).written();
+    const value = new ByteWriter(4).u32(Math.min(leadMs, UNBOUNDED)).written();
     batcher.open(LEAD_RESERVED_BYTES);
     batcher.addCommand((writer) =>
       putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),

@@ -10,6 +10,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
 import {
   type CreatedTopic,
+  changeNotes,
   changeSettings,
   differencesOf,
   isCompacting,
@@ -152,7 +153,8 @@ export class TopicChanges {
     const mode = request.mode ?? defaults?.mode ?? "sealed";
     const blank = { id: topicId, name, mode, settings: NO_SETTINGS, rule: NO_RULE };
     const changes = request.settings ?? new Map();
-    const configured = this.#commandsFor(blank, partitioner, { ttlMs, maxBytes }, changes);
+    const rule = { ttlMs, maxBytes };
+    const configured = this.#commandsFor(blank, partitioner, rule, changes, request.replicas);
     if (!configured.ok) return configured;
     const createdMs = this.#replica.time.now();
     return succeed({
@@ -195,6 +197,7 @@ export class TopicChanges {
     partitioner: Partitioner,
     rule: RetentionRule,
     changes: SettingChanges,
+    replicas?: number,
   ): Result<readonly ControlCommand[], Refusal> {
     const { id: topicId, settings } = topic;
     const { mayHaveHoles } = settings;
@@ -207,8 +210,13 @@ export class TopicChanges {
     const partition = RETENTION_ALL_PARTITIONS;
     if (ttlMs !== topic.rule.ttlMs || maxBytes !== topic.rule.maxBytes)
       commands.push({ kind: "retentionSet", topicId, partition, ttlMs, maxBytes });
-    const text = settingsTextOf(partitioner, changed.value.named, mayHaveHoles);
-    if (text === settingsTextOf(settings.partitioner, settings.named, mayHaveHoles))
+    const notes = this.#replica.state.featureLevel >= FEATURE.exactSettings && {
+      ...changeNotes(settings.notes, changed.value.rule, changes),
+      ...(replicas !== undefined && { replicas: `${replicas}` }),
+    };
+    const text = settingsTextOf(partitioner, { ...changed.value.named, ...notes }, mayHaveHoles);
+    const before = { ...settings.named, ...settings.notes };
+    if (text === settingsTextOf(settings.partitioner, before, mayHaveHoles))
       return succeed(commands);
     if (this.#replica.state.featureLevel < FEATURE.kafka)
       return tooEarly("store the settings of a topic");

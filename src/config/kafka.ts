@@ -5,6 +5,8 @@ import type { ClusterConfig } from "./cluster.ts";
 import type { Settings } from "./schema.ts";
 
 const PORT_DEFAULT = 9092;
+/** Kafka's default of `socket.request.max.bytes`. Clients assume it, because no request tells them the limit. */
+const PRODUCE_BYTES_DEFAULT = 104_857_600;
 
 /** Where the Kafka listener listens, and how clients reach it. */
 export interface KafkaConfig {
@@ -18,6 +20,8 @@ export interface KafkaConfig {
   readonly partitions: number;
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
+  /** Most bytes of a Produce request. */
+  readonly produceBytesMax: number;
 }
 
 /** Whether a host stands for every address of the machine, so that no client can dial it. */
@@ -30,6 +34,8 @@ export function kafkaOf(
     readonly httpHost: string;
     readonly hasKnownToken: boolean;
     readonly cluster: ClusterConfig | undefined;
+    /** The settings that the operator has given. */
+    readonly values: Readonly<Record<string, string>>;
   },
 ): KafkaConfig | undefined {
   const { RF_KAFKA_ADDR: address, RF_KAFKA_ADVERTISE: advertised } = settings;
@@ -45,6 +51,8 @@ export function kafkaOf(
     advertisedPort: advertised?.port,
     partitions: settings.RF_KAFKA_PARTITIONS,
     transactionMsMax: settings.RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS,
+    produceBytesMax:
+      "RF_BODY_BYTES_MAX" in node.values ? settings.RF_BODY_BYTES_MAX : PRODUCE_BYTES_DEFAULT,
   };
 }
 

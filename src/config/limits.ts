@@ -233,6 +233,8 @@ export const SEGMENT_BYTES_MIN = 1_048_576;
 export const SEGMENT_BYTES_MAX = 1_073_741_824;
 /** Maximum bytes that a log entry adds to the request body in it: the headers of the entry, of each partition's batch, and of each record. */
 export const ENTRY_OVERHEAD_BYTES_MAX = 131_072;
+/** Most bytes that `max.message.bytes` can allow: a batch is stored in one log entry, which has at most 64 MiB. */
+export const MESSAGE_BYTES_MAX = 67_108_864 - ENTRY_OVERHEAD_BYTES_MAX;
 
 assert(CONSUME_BYTES_DEFAULT <= CONSUME_BYTES_MAX, "The default reply must fit the largest reply");
 assert(

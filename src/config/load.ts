@@ -10,7 +10,12 @@ import { type BucketConfig, bucketOf } from "./bucket.ts";
 import { type ClusterConfig, clusterOf } from "./cluster.ts";
 import type { ConfigNotice, ConfigProblem } from "./findings.ts";
 import { isWildcard, type KafkaConfig, kafkaOf } from "./kafka.ts";
-import { ENTRY_OVERHEAD_BYTES_MAX, HTTP_THREADS_MAX, KEY_BYTES_MIN } from "./limits.ts";
+import {
+  ENTRY_OVERHEAD_BYTES_MAX,
+  HTTP_THREADS_MAX,
+  KEY_BYTES_MIN,
+  MESSAGE_BYTES_MAX,
+} from "./limits.ts";
 import { memoryNotices } from "./memory-plan.ts";
 import { ConfigSchema, factsOf, type Settings, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
@@ -54,6 +59,8 @@ export interface Config {
   readonly queryBytesMax: number;
   readonly bodyBytesMax: number;
   readonly recordBytesMax: number;
+  /** The most that a topic's `max.message.bytes` can allow a record: `recordBytesMax` if the operator has set it. */
+  readonly messageBytesMax: number;
   readonly idempotencyTtlMs: number;
   readonly idempotencyKeysMax: number;
   readonly groupIdleMsMax: number;
@@ -148,7 +155,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   const cluster = clusterOf(settings, values, input, { problems, notices });
   const config: Config = {
     httpHost,
-    kafka: kafkaOf(settings, { httpHost, hasKnownToken, cluster }),
+    kafka: kafkaOf(settings, { httpHost, hasKnownToken, cluster, values }),
     httpPort: settings.RF_HTTP_PORT ?? settings.PORT ?? settings.RF_HTTP_ADDR.port ?? 1109,
     bucket: bucketOf(settings, input.env, memoryBytes, problems),
     dataDir: settings.RF_DATA_DIR,
@@ -175,8 +182,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     queryBytesMax:
       settings.RF_QUERY_BYTES ??
       Math.max(QUERY_BYTES_MIN, Math.min(QUERY_BYTES_MAX, Math.floor(memoryBytes / 4))),
-    bodyBytesMax: settings.RF_BODY_BYTES_MAX,
-    recordBytesMax: settings.RF_RECORD_BYTES_MAX,
+    ...sizesOf(settings, values),
     idempotencyTtlMs: settings.RF_IDEMPOTENCY_TTL_MS,
     idempotencyKeysMax: settings.RF_IDEMPOTENCY_KEYS_MAX,
     groupIdleMsMax: settings.RF_GROUP_IDLE_MS,
@@ -215,6 +221,16 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   if (problems.length > 0) return fail({ problems, notices });
   return succeed({ config: Object.freeze(config), notices });
 }
+
+/** The limits of requests and records. @param values The settings that the operator has given. */
+const sizesOf = (settings: Settings, values: Readonly<Record<string, string>>) => ({
+  bodyBytesMax: settings.RF_BODY_BYTES_MAX,
+  recordBytesMax: settings.RF_RECORD_BYTES_MAX,
+  messageBytesMax:
+    values["RF_RECORD_BYTES_MAX"] === undefined
+      ? Math.min(settings.RF_BODY_BYTES_MAX, MESSAGE_BYTES_MAX)
+      : settings.RF_RECORD_BYTES_MAX,
+});
 
 function fileOf(settings: Settings, variable: "RF_TLS_CERT" | "RF_TLS_KEY"): NamedFile | undefined {
   const path = settings[variable];

@@ -33,6 +33,8 @@ export interface ConnectionCall extends Call {
   };
   /** Milliseconds for which the request has waited for its token's rate limit. */
   readonly throttleMs: number;
+  /** Whether the connection has let go of the request and its memory. The requests of a client that has left get a moment more. */
+  readonly isClosed: boolean;
   /** The request's bytes are no longer needed, and the next Produce may begin while its batches wait for the log. */
   letNextBegin(batches: number): void;
   /** Ends a request whose handler has returned `ANSWERS_ITSELF`. */

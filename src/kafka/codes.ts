@@ -90,6 +90,7 @@ const OF_REFUSAL: Partial<Record<ErrorCode, number>> = {
   out_of_sequence: CODE.outOfOrderSequence,
   stale_epoch: CODE.invalidProducerEpoch,
   event_time_ahead: CODE.invalidTimestamp,
+  event_time_behind: CODE.invalidTimestamp,
   disk_full: CODE.storageError,
   records_damaged: CODE.storageError,
   records_missing: CODE.storageError,

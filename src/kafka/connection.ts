@@ -10,6 +10,7 @@ import { FETCH } from "./fetch.ts";
 import { Input } from "./input.ts";
 import { PRODUCE } from "./produce.ts";
 import { decodeRequest, encodeReply } from "./protocol.ts";
+import type { RequestMemory } from "./request-memory.ts";
 import { Session, WRONG_PASSWORD } from "./session.ts";
 import { Dismissed } from "./stats.ts";
 import * as tuning from "./tuning.ts";
@@ -18,6 +19,7 @@ import { WireWriter } from "./wire/writer.ts";
 
 /** What a connection tells its listener. */
 export interface Owner extends Shared {
+  readonly memory: RequestMemory;
   /** The connection's next request waits for something that all share. `pump` should be called when that may have changed. */
   wait(connection: Connection): void;
   /** The connection has replies to send. `flush` should be called soon. */
@@ -80,6 +82,10 @@ export class Connection implements Line {
     this.clientHost = socket.remoteAddress;
   }
 
+  get isClosed(): boolean {
+    return this.#state === "closed";
+  }
+
   get signal(): AbortSignal {
     this.#abort ??= new AbortController();
     if (this.#state === "gone" || this.#state === "closed") this.#abort.abort();
@@ -99,6 +105,8 @@ export class Connection implements Line {
     this.#isPumping = true;
     try {
       while (this.#isFree() && this.#admit()) this.#begin();
+      // A connection that cannot use its turn must not hold up the line.
+      if (!this.#isFree()) this.shared.memory.leave(this);
     } catch (error) {
       this.close(error);
     }
@@ -122,13 +130,13 @@ export class Connection implements Line {
   /** Takes the next request through its checks. Returns whether it is whole and may begin. */
   #admit(): boolean {
     const input = this.#input;
-    const { serving, writes } = this.shared;
+    const { serving, writes, memory } = this.shared;
     const size = input.nextSize;
     if (size === undefined) return false;
-    if (this.#stage === "new") this.#checkSize(size);
     const key = input.nextKey;
-    if (key === undefined) return false;
     const isProduce = key === PRODUCE.key && this.session.expects === undefined;
+    if (this.#stage === "new") this.#checkSize(size, isProduce || key === undefined);
+    if (key === undefined) return false;
     if (!isProduce && this.#exchanges.length > 0) return false;
     if (this.#stage === "new") {
       if ((isProduce || key === FETCH.key) && !this.#passesRateLimit()) return this.#wait();
@@ -138,7 +146,7 @@ export class Connection implements Line {
       if (size > tuning.SMALL_REQUEST_BYTES) {
         const { admission } = serving;
         const bytes = isProduce ? size : Math.min(admission.bytesMax, size * tuning.DECODED_FACTOR);
-        if (!admission.reserve(bytes)) return this.#wait();
+        if (!memory.reserve(this, bytes)) return this.#wait();
         this.#reserved = bytes;
         this.#hasMoved = true;
         input.collect();
@@ -146,21 +154,25 @@ export class Connection implements Line {
       this.#stage = "admitted";
     }
     if (!input.isWhole) return false;
-    const { broker } = serving;
-    const isBehind = isProduce && (writes.isFull || broker.isBacklogged);
-    return isBehind && broker.leaderGate() === undefined ? this.#wait() : true;
+    return isProduce && writes.isBehind ? this.#wait() : true;
   }
 
-  #checkSize(size: number): void {
+  #checkSize(size: number, mayBeProduce: boolean): void {
     if (size < FRAME_BYTES_MIN) throw new Dismissed("malformed", `A request has ${size} bytes`);
     const { isKnown } = this.session;
-    const bytesMax = isKnown ? this.shared.serving.config.bodyBytesMax : tuning.SMALL_REQUEST_BYTES;
+    const { bodyBytesMax, inflightBytesMax, kafka } = this.shared.serving.config;
+    const allowed = (mayBeProduce ? kafka?.produceBytesMax : undefined) ?? bodyBytesMax;
+    const bytesMax = isKnown ? Math.min(allowed, inflightBytesMax) : tuning.SMALL_REQUEST_BYTES;
     if (size <= bytesMax) return;
     // The first bytes of TLS and of HTTP read as very large sizes.
     if (size >>> 16 === 0x16_03)
       throw new Dismissed("malformed", "The client speaks TLS, but the node has no certificate");
-    const limit = isKnown ? "RF_BODY_BYTES_MAX" : "the limit before authentication";
-    throw new Dismissed("too_large", `A request has ${size} bytes: ${limit} is ${bytesMax}`);
+    const limit = !isKnown
+      ? `the limit before authentication is ${bytesMax}`
+      : size <= allowed
+        ? `RF_INFLIGHT_BYTES is ${bytesMax}. Raise it, or give the node more memory`
+        : `the limit is ${allowed}, which RF_BODY_BYTES_MAX changes`;
+    throw new Dismissed("too_large", `A request has ${size} bytes: ${limit}`);
   }
 
   #passesRateLimit(): boolean {
@@ -227,7 +239,7 @@ export class Connection implements Line {
   }
 
   #release(): void {
-    if (this.#reserved > 0) this.shared.serving.admission.release(this.#reserved);
+    if (this.#reserved > 0) this.shared.memory.release(this.#reserved);
     this.#reserved = 0;
   }
 
@@ -356,6 +368,7 @@ export class Connection implements Line {
     this.#state = "closed";
     this.#abort?.abort();
     this.#release();
+    this.shared.memory.leave(this);
     this.#dropUnsent();
     this.#input.clear();
     this.#exchanges.length = 0;

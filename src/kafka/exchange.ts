@@ -23,6 +23,7 @@ export interface Line {
   readonly clientHost: string;
   readonly openedMs: number;
   readonly signal: AbortSignal;
+  readonly isClosed: boolean;
   letNextBegin(exchange: Exchange, batches: number): void;
   answered(exchange: Exchange): void;
   hangUp(): void;
@@ -91,6 +92,10 @@ export class Exchange implements ConnectionCall {
 
   get signal(): AbortSignal {
     return this.#line.signal;
+  }
+
+  get isClosed(): boolean {
+    return this.#line.isClosed;
   }
 
   letNextBegin(batches: number): void {

@@ -40,7 +40,6 @@ async function search(
 ): Promise<Found> {
   const { broker, id: topicId } = topic;
   const at = topic.partition(partition);
-  const { isAppendTime } = broker.topicSettings(topicId);
   // No event time is further ahead of its append time than the lead, so earlier records cannot match.
   const appendedMs = timeMs - broker.timeLead(topicId, partition);
   let from = at.startOffset;
@@ -56,7 +55,7 @@ async function search(
       from,
       to: at.nextOffset,
       visit: (cursor) => {
-        const own = timeOf(cursor, isAppendTime);
+        const own = timeOf(cursor);
         if (own >= timeMs && own > found.timeMs) found = { offset: cursor.offset, timeMs: own };
         return !isDone();
       },

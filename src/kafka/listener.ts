@@ -8,6 +8,7 @@ import type { Logger } from "../lib/logger.ts";
 import { FEATURE } from "../model/features.ts";
 import type { NodeListener, ServingParts } from "../serving/mod.ts";
 import { Connection, type Owner } from "./connection.ts";
+import { RequestMemory } from "./request-memory.ts";
 import { type CloseReason, Dismissed, KafkaStats } from "./stats.ts";
 import * as tuning from "./tuning.ts";
 import { Malformed } from "./wire/reader.ts";
@@ -32,6 +33,7 @@ export class KafkaListener implements NodeListener, Owner {
   readonly serving: ServingParts;
   readonly stats = new KafkaStats();
   readonly writes: Writes;
+  readonly memory: RequestMemory;
   #address: { readonly host: string; readonly port: number };
   readonly #config: KafkaConfig;
   readonly #parts: KafkaParts;
@@ -49,7 +51,8 @@ export class KafkaListener implements NodeListener, Owner {
     this.serving = serving;
     this.#config = config;
     this.#parts = parts;
-    this.writes = new Writes(serving.completions);
+    this.writes = new Writes(serving, () => this.#pumpWaiting());
+    this.memory = new RequestMemory(serving.admission);
     this.#address = { host: config.advertisedHost, port: config.advertisedPort ?? config.port };
   }
 
@@ -124,6 +127,7 @@ export class KafkaListener implements NodeListener, Owner {
   tick(): void {
     if (this.#listener !== undefined) this.serving.broker.advertise(this.#address);
     this.#pumpWaiting();
+    this.writes.turns.look();
     const nowMs = performance.now();
     if (nowMs - this.#lookedMs < tuning.LOOK_MS) return;
     this.#lookedMs = nowMs;

@@ -126,16 +126,26 @@ function topicsOf(
 ): TopicReply[] {
   const { broker, grant, version } = call;
   const { brokers, leaderId } = broker.kafkaBrokers();
-  const replicas = brokers.map(({ id }) => id);
-  const inSync = brokers.flatMap(({ id, state }) => (state === "inSync" ? id : []));
-  const offline = brokers.flatMap(({ id, state }) => (state === "down" ? id : []));
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
-  // All topics share these, so that a reply with many partitions takes no objects of its own.
-  const partitions: NonNullable<TopicReply["partitions"]>[number][] = [];
+  // The leader is among the replicas of a topic that shows fewer than there are nodes.
+  const ranked = brokers.toSorted((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId));
+  const placesOf = (count: number) => {
+    const own = brokers.filter((one) => ranked.indexOf(one) < count);
+    return {
+      replicas: own.map(({ id }) => id),
+      inSync: own.flatMap(({ id, state }) => (state === "inSync" ? id : [])),
+      offline: own.flatMap(({ id, state }) => (state === "down" ? id : [])),
+    };
+  };
+  // All topics with the same number of replicas share these, so that a reply with many partitions takes no objects of its own.
+  const shared: NonNullable<TopicReply["partitions"]>[number][][] = [];
   const bits = request.wantsTopicOperations ? permitted(call, ON_TOPICS) : undefined;
   const shown = (topic: TopicView): TopicReply => {
+    const count = Math.min(brokers.length, broker.topicSettings(topic.id).replicas);
+    const partitions = shared[count] ?? [];
+    shared[count] = partitions;
     for (let index = partitions.length; index < topic.partitions; index++)
-      partitions.push({ error, index, leaderId, replicas, inSync, offline });
+      partitions.push({ error, index, leaderId, ...placesOf(count) });
     const id = version >= 10 ? topicIdOf(broker, topic.id) : undefined;
     return {
       name: topic.name,

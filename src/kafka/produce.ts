@@ -1,4 +1,5 @@
-// Produce: converts each partition's batch, submits it, and answers when all are committed.
+// Produce: converts each partition's batch, submits it, and answers when all are committed. A large request takes turns with
+// others, and each batch is judged by itself.
 
 import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
@@ -8,11 +9,11 @@ import { ANSWERS_ITSELF, api, type ConnectionCall, mayUse } from "./api.ts";
 import { type BatchHeader, BatchReader, memoryOf, readHeader } from "./batches/batch-reader.ts";
 import { AT, BatchRefused } from "./batches/layout.ts";
 import { unpack } from "./batches/unpack.ts";
-import { tooLarge } from "./batches/unpacked.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
 import { errorOf, senderOf } from "./transactions.ts";
+import { TURN_BYTES } from "./tuning.ts";
 import {
   bytes,
   type Given,
@@ -70,6 +71,7 @@ const OF_COORDINATOR: ReadonlyMap<number, number> = new Map([
   [CODE.coordinatorLoading, CODE.notEnoughReplicas],
 ]);
 
+const UNPACKED_LIMIT = "max.decompressed.message.bytes";
 const NO_BYTES = new Uint8Array(0);
 let reader: BatchReader | undefined;
 const encoded = emptyEncodedBatch();
@@ -118,19 +120,19 @@ class Produce {
   readonly #transactionalId: string | null;
   readonly #parts: Part[] = [];
   readonly #reply: Reply;
-  /** Bytes that the remaining batches may have after decompression. */
-  #bytesLeft: number;
+  /** Bytes of records that the request has worked on in its present turn. */
+  #turnBytes = 0;
+  #isLate = false;
   /** The parts without an outcome, and one more until all are submitted. */
   #open = 1;
 
   constructor(request: Request, call: ConnectionCall) {
-    const { bodyBytesMax, writeTimeoutMs } = call.serving.config;
+    const { writeTimeoutMs } = call.serving.config;
     const timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : writeTimeoutMs;
     this.deadlineMs = performance.now() + Math.min(timeoutMs, limits.WRITE_TIMEOUT_MS_MAX);
     this.#call = call;
     this.#acks = request.acks;
     this.#transactionalId = request.transactionalId;
-    this.#bytesLeft = bodyBytesMax;
     const topics: { name: string; partitions: Part[] }[] = [];
     for (const { name, partitions: sent } of request.topics) {
       const partitions: Part[] = [];
@@ -145,15 +147,17 @@ class Produce {
     if (request.acks === 0) call.omitReply();
   }
 
-  /** Submits the parts in their order. Returns a promise if one has to be decompressed in another thread first. */
+  /** Submits the parts in their order. Returns a promise if one has to wait for its turn, or for decompression in another thread. */
   submit(from = 0): Promise<void> | undefined {
     for (let i = from; i < this.#parts.length; i++) {
+      if (this.#call.isClosed) return undefined;
+      if (this.#turnBytes >= TURN_BYTES) return this.#submitInTurn(i);
       const part = this.#parts[i] as Part;
       let header: BatchHeader | undefined;
       try {
         this.#check(part);
         header = readHeader(part.records);
-        const records = this.#recordsOf(header);
+        const records = this.#recordsOf(part, header);
         if (records instanceof Promise) return this.#submitLater(i, header, records);
         this.#write(part, header, records);
       } catch (error) {
@@ -177,6 +181,13 @@ class Produce {
     this.#countDown();
   }
 
+  async #submitInTurn(i: number): Promise<void> {
+    await this.#call.writes.turns.next();
+    this.#turnBytes = 0;
+    this.#isLate = performance.now() >= this.deadlineMs;
+    await this.submit(i);
+  }
+
   async #submitLater(i: number, header: BatchHeader, records: Promise<Uint8Array>): Promise<void> {
     const part = this.#parts[i] as Part;
     try {
@@ -193,25 +204,28 @@ class Produce {
       throw new BatchRefused(CODE.invalidRequiredAcks, `acks is ${this.#acks}, not -1, 0 or 1`);
     if (!mayUse(this.#call, "write", topic))
       throw new BatchRefused(CODE.topicAuthorizationFailed, "Token may not write to this topic");
+    if (this.#isLate)
+      throw new BatchRefused(CODE.requestTimedOut, "The log did not take the batch in time");
   }
 
   /** The decompressed records of a batch; undefined if it is not compressed. */
-  #recordsOf({ codec, packed }: BatchHeader): Uint8Array | Promise<Uint8Array> | undefined {
-    const bytesMax = this.#bytesLeft;
-    // A batch whose decompression fails may have used up the limit, so nothing is left for the others then.
-    this.#bytesLeft = 0;
-    if (codec === 0) return void this.#keep(packed.bytes.length - AT.records, bytesMax);
+  #recordsOf(part: Part, { codec }: BatchHeader): Uint8Array | Promise<Uint8Array> | undefined {
+    const { bodyBytesMax } = this.#call.serving.config;
+    if (part.records.length > bodyBytesMax)
+      throw new BatchRefused(
+        CODE.messageTooLarge,
+        `Batch has ${part.records.length} bytes: RF_BODY_BYTES_MAX is ${bodyBytesMax}`,
+      );
+    this.#turnBytes += part.records.length;
+    if (codec === 0) return undefined;
+    // A decompression that fails may have worked up to the limit.
+    this.#turnBytes += bodyBytesMax;
     const counted = (records: Uint8Array): Uint8Array => {
-      this.#keep(records.length, bytesMax);
+      this.#turnBytes += records.length - bodyBytesMax;
       return records;
     };
-    const records = unpack(codec, packed.bytes.subarray(AT.records), bytesMax);
+    const records = unpack(codec, part.records.subarray(AT.records), bodyBytesMax);
     return records instanceof Promise ? records.then(counted) : counted(records);
-  }
-
-  #keep(size: number, bytesMax: number): void {
-    if (size > bytesMax) throw tooLarge(bytesMax);
-    this.#bytesLeft = bytesMax - size;
   }
 
   #write(part: Part, header: BatchHeader, unpacked: Uint8Array | undefined): void {
@@ -223,14 +237,20 @@ class Produce {
       const code = isName(part.topic) ? CODE.unknownTopicOrPartition : CODE.invalidTopic;
       throw new BatchRefused(code, "No such topic or partition");
     }
-    const { isAppendTime, isCompacted, batchBytesMax } = broker.topicSettings(topic.id);
+    const { isAppendTime, isCompacted, batchBytesMax, named } = broker.topicSettings(topic.id);
     if (part.records.length > batchBytesMax)
       throw new BatchRefused(
         CODE.messageTooLarge,
         `Batch has ${part.records.length} bytes: max.message.bytes is ${batchBytesMax}`,
       );
-    const { recordBytesMax } = serving.config;
-    const rules = { recordBytesMax, keepsEventTime: !isAppendTime, needsKeys: isCompacted };
+    const { messageBytesMax } = serving.config;
+    const unpackedMax = Number((unpacked && named[UNPACKED_LIMIT]) ?? Infinity);
+    const rules = {
+      recordBytesMax: Math.min(messageBytesMax, unpackedMax),
+      limitName: unpackedMax < messageBytesMax ? UNPACKED_LIMIT : "RF_RECORD_BYTES_MAX",
+      keepsEventTime: !isAppendTime,
+      needsKeys: isCompacted,
+    };
     reader ??= new BatchReader();
     encoded.body =
       unpacked === undefined
@@ -239,6 +259,7 @@ class Produce {
     encoded.topicId = topic.id;
     encoded.partition = part.index;
     encoded.count = header.count;
+    encoded.eventMsMin = reader.eventMsMin;
     encoded.eventMsMax = reader.eventMsMax;
     encoded.producerId = header.producerId;
     encoded.epoch = header.epoch;

@@ -2,6 +2,12 @@
 
 /** A request of up to this many bytes needs no memory from the budget, so heartbeats pass while it is used up. It is also the limit before authentication. */
 export const SMALL_REQUEST_BYTES = 16_384;
+/** A request above this many bytes waits in line for its memory. The default requests of most clients are below it. */
+export const LARGE_REQUEST_BYTES = 2_097_152;
+/** The share of the memory for requests that several large ones may take together. */
+export const LARGE_REQUESTS_SHARE = 0.75;
+/** A Produce request lets others go first after this many bytes of records. */
+export const TURN_BYTES = 2_097_152;
 /** Decoded lists take about this many times the bytes of their request. */
 export const DECODED_FACTOR = 8;
 /** A socket is not read while this many of its bytes wait for their turn. */

@@ -5,8 +5,9 @@ import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import type { Refusal } from "../model/errors.ts";
 import { type EncodedBatch, isRepeat, SYNCED } from "../model/produce.ts";
-import type { Completions, WriteOwner } from "../serving/mod.ts";
+import type { ServingParts, WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
+import { Turns } from "./turns.ts";
 
 /** A batch that waits for its outcome. */
 export interface WaitingWrite {
@@ -20,20 +21,27 @@ export interface WaitingWrite {
 
 /** Matches the outcomes that the broker reports with the batches that wait for them. */
 export class Writes implements WriteOwner {
+  readonly turns: Turns;
   submittedMs = 0;
   waitingWrites = 0;
   /** By id. `null`: the client has its answer, but the id is free only when the broker has reported on it. */
   readonly #waiting: (WaitingWrite | null | undefined)[] = [];
   readonly #free: number[] = [];
   readonly #ownerBits: number;
+  readonly #serving: ServingParts;
 
-  constructor(completions: Completions) {
-    this.#ownerBits = completions.register(this);
+  /** @param admitWaiting Begins the requests that wait until the log is not behind. */
+  constructor(serving: ServingParts, admitWaiting: () => void) {
+    this.#serving = serving;
+    this.#ownerBits = serving.completions.register(this);
+    this.turns = new Turns(() => this.isBehind, admitWaiting);
   }
 
-  /** Whether no more writes may wait. */
-  get isFull(): boolean {
-    return this.waitingWrites >= limits.WAITERS_MAX;
+  /** Whether producers should wait for the log. A node that does not lead refuses them at once. */
+  get isBehind(): boolean {
+    const { broker } = this.#serving;
+    const isFull = this.waitingWrites >= limits.WAITERS_MAX || broker.isBacklogged;
+    return isFull && broker.leaderGate() === undefined;
   }
 
   /** Passes a write to the broker. Returns its refusal; `end` is then not called. */
@@ -87,6 +95,7 @@ export class Writes implements WriteOwner {
   #release(id: number): void {
     this.#waiting[id] = undefined;
     this.#free.push(id);
+    this.turns.look();
   }
 
   #end(id: number, error: number, isNew = true): void {

@@ -37,6 +37,7 @@ export const ERROR_CODES = [
   "idempotency_key_reused",
   "limit_exceeded",
   "event_time_ahead",
+  "event_time_behind",
   "undecodable_record",
   "rate_limited",
   "not_leader",

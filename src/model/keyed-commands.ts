@@ -39,8 +39,8 @@ export const KEYED_TABLE = {
 
 /** The time lead of every partition for which the log states none. */
 export const LEAD_MS_MIN = 1000;
-/** An event time may be at most this far ahead of the log's clock. */
-export const LEAD_MS_MAX = 3_600_000;
+/** An event time may be this far ahead of the log's clock, unless its topic has another bound. */
+export const LEAD_MS_DEFAULT = 3_600_000;
 
 /** The topic id of keys that belong to the cluster, and to no topic. */
 export const KEYED_NO_TOPIC = 0;

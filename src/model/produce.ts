@@ -54,6 +54,8 @@ export interface EncodedBatch {
   count: number;
   /** The latest event time of the records; -1 if none has one. */
   eventMsMax: number;
+  /** The earliest event time; -1 if no record has one. */
+  eventMsMin: number;
   /** The id of an idempotent producer; -1 for other producers, whose `epoch` and `sequence` are ignored. */
   producerId: number;
   epoch: number;
@@ -73,6 +75,7 @@ export const emptyEncodedBatch = (): EncodedBatch => ({
   body: new Uint8Array(0),
   count: 0,
   eventMsMax: -1,
+  eventMsMin: -1,
   producerId: -1,
   epoch: 0,
   sequence: 0,

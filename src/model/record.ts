@@ -1,6 +1,6 @@
 // A record as bytes: the same on disk, on the wire to peers and in memory. Drawn in docs/format.md.
 //
-//   flags u8 | [timestamp delta, varint] | [event time u48] | [key length, varint | key]
+//   flags u8 | [timestamp delta, varint] | [event time i48] | [key length, varint | key]
 //   | [headers length, varint | headers] | value length, varint | value
 //
 // flags: 1 has a timestamp delta, 2 has a key, 4 has headers, 8 the value is null, 16 has an event time, 32 a header's
@@ -33,8 +33,8 @@ export const RECORD_HOLE = 64;
 
 /** Bytes of an event time in a record, little-endian. */
 export const EVENT_TIME_BYTES = 6;
-/** The latest event time that a record can hold. */
-export const EVENT_TIME_MS_MAX = 2 ** 48 - 1;
+/** The latest event time that a record can hold. Its negative is the earliest. */
+export const EVENT_TIME_MS_MAX = 2 ** 47 - 1;
 
 /** Maximum size in bytes of a varint in a record: lengths stay below 2^31, timestamp deltas below 2^42. */
 export const VARINT_BYTES_MAX = 6;
@@ -58,7 +58,7 @@ export function putVarint(bytes: Uint8Array, at: number, value: number): number 
   return position;
 }
 
-/** Writes an event time (0 to `EVENT_TIME_MS_MAX`) at `at`; returns the position after it. */
+/** Writes an event time (within ±`EVENT_TIME_MS_MAX`) at `at`; returns the position after it. */
 export function putEventTime(bytes: Uint8Array, at: number, timeMs: number): number {
   const high = Math.floor(timeMs / 2 ** 24);
   const low = timeMs - high * 2 ** 24;
@@ -241,7 +241,7 @@ export class RecordCursor {
   offset = -1;
   /** The `RECORD_…` flags of the current record. */
   flags = 0;
-  /** The time that the producer gave the current record; -1 when it has none. */
+  /** The time that the producer gave the current record; -1 when it has none. Other negative times lie before 1970. */
   eventTimeMs = -1;
   /** The record's timestamp, as milliseconds after the timestamp of its chunk (batch). */
   timestampDelta = 0;
@@ -358,7 +358,7 @@ export class RecordCursor {
     const high =
       (bytes[at + 3] as number) |
       ((bytes[at + 4] as number) << 8) |
-      ((bytes[at + 5] as number) << 16);
+      (((bytes[at + 5] as number) << 24) >> 8);
     return high * 2 ** 24 + low;
   }
 

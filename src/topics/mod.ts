@@ -22,9 +22,12 @@ export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
 export {
+  changeNotes,
   changeSettings,
   compactedTopic,
+  givenSettings,
   isCompacting,
+  type NamedSettings,
   NO_SETTINGS,
   namedRule,
   type SettingChanges,

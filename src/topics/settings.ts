@@ -4,6 +4,7 @@
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { cutText, invalidParameter } from "../model/invalid-parameter.ts";
+import { LEAD_MS_DEFAULT } from "../model/keyed-commands.ts";
 import type { Partitioner } from "./names.ts";
 import type { RetentionRule } from "./retention.ts";
 
@@ -26,8 +27,15 @@ export interface TopicSettings {
   readonly isAppendTime: boolean;
   /** `max.message.bytes`; `Infinity` if it is not set. */
   readonly batchBytesMax: number;
+  /** Milliseconds by which an event time may be ahead of the log's clock, and behind it. */
+  readonly aheadMsMax: number;
+  readonly behindMsMax: number;
+  /** The replication factor that the topic was created with; `Infinity` if none was given. Every node keeps a copy all the same. */
+  readonly replicas: number;
   /** The settings that were set, without those of retention. */
   readonly named: NamedSettings;
+  /** What is stored besides them, under the names in `NOTES`. Needs `FEATURE.exactSettings`. */
+  readonly notes: NamedSettings;
 }
 
 /** The values that a setting takes. */
@@ -68,16 +76,16 @@ const matching = (type: ValueRule["type"], pattern: RegExp, rule: string): Value
   test: (value) => pattern.test(value),
 });
 const BOOLEAN = matching("boolean", /^(?:true|false)$/i, "must be true or false");
-const SHARE = matching(
-  "double",
-  /^(?:0?\.\d+(?:e-\d+)?|0|1|1\.0+)$/i,
-  "must be a number from 0 to 1",
-);
+const SHARE: ValueRule = {
+  type: "double",
+  rule: "must be a number from 0 to 1",
+  test: (value) => /^(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(value) && Number(value) <= 1,
+};
 const REPLICAS = matching("list", /^[\d:, *]*$/, "must be * or a list of partition:broker");
 const POLICY = matching(
   "list",
-  /^(?:compact|delete)(?: *, *(?:compact|delete))*$/,
-  "must be delete, compact, or both with a comma",
+  /^(?:(?:compact|delete)(?: *, *(?:compact|delete))*)?$/,
+  "must be delete, compact, both with a comma, or empty",
 );
 
 /** Kafka's settings of a topic, each with the value that is shown while it is not set. */
@@ -94,6 +102,7 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, SettingFacts> = new Map(
       ],
       ["compression.zstd.level", whole("int", -131_072), "3"],
       ["delete.retention.ms", whole("long", 0), "86400000"],
+      ["errors.deadletterqueue.group.enable", BOOLEAN, "false"],
       ["file.delete.delay.ms", whole("long", 0), "60000"],
       ["flush.messages", whole("long", 1), LARGEST_LONG],
       ["flush.ms", whole("long", 0), LARGEST_LONG],
@@ -103,10 +112,11 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, SettingFacts> = new Map(
       ["local.retention.bytes", whole("long", -2), "-2"],
       ["local.retention.ms", whole("long", -2), "-2"],
       ["max.compaction.lag.ms", whole("long", 1), LARGEST_LONG],
+      ["max.decompressed.message.bytes", whole("int", 1), "2147483639"],
       ["max.message.bytes", whole("int", 0), "2147483647"],
       ["message.downconversion.enable", BOOLEAN, "true"],
       ["message.format.version", matching("string", /^\d[\w.-]*$/, "must be a version"), "3.0-IV1"],
-      ["message.timestamp.after.max.ms", whole("long", 0), "3600000"],
+      ["message.timestamp.after.max.ms", whole("long", 0), `${LEAD_MS_DEFAULT}`],
       ["message.timestamp.before.max.ms", whole("long", 0), LARGEST_LONG],
       ["message.timestamp.difference.max.ms", whole("long", 0), LARGEST_LONG],
       ["message.timestamp.type", oneOf("CreateTime", "LogAppendTime"), "CreateTime"],
@@ -114,6 +124,8 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, SettingFacts> = new Map(
       ["min.compaction.lag.ms", whole("long", 0), "0"],
       ["min.insync.replicas", whole("int", 1), "1"],
       ["preallocate", BOOLEAN, "false"],
+      ["remote.copy.lag.bytes", whole("long", -1), "-1"],
+      ["remote.copy.lag.ms", whole("long", -1), "0"],
       ["remote.log.copy.disable", BOOLEAN, "false"],
       ["remote.log.delete.on.disable", BOOLEAN, "false"],
       ["remote.storage.enable", BOOLEAN, "false"],
@@ -128,13 +140,33 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, SettingFacts> = new Map(
   ).map(([name, rule, fallback]) => [name, { ...rule, fallback }]),
 );
 
+const AHEAD = "message.timestamp.after.max.ms";
+const BEHIND = "message.timestamp.before.max.ms";
+/** Kafka 3's name for both bounds. */
+const DIFFERENCE = "message.timestamp.difference.max.ms";
+const RETENTION = ["retention.bytes", "retention.ms"] as const;
+/**
+ * `replicas` is the replication factor. `enforced` lists the bounds of timestamps that were set at feature level 4: those
+ * that were stored before had no effect, and must not begin to refuse records. A retention setting is kept as a text if its
+ * rule would read back differently.
+ */
+const NOTES: readonly string[] = ["replicas", "enforced", ...RETENTION];
+
 /** The settings of a topic from the JSON text of its `topicConfigured` command. */
 export function parseSettings(text: string): TopicSettings {
   const {
     partitioner = "xxhash32",
     wasCompacted,
-    ...named
+    ...stored
   } = JSON.parse(text || "{}") as NamedSettings;
+  const named: Record<string, string> = {};
+  const notes: Record<string, string> = {};
+  for (const [name, value] of Object.entries(stored))
+    (NOTES.includes(name) ? notes : named)[name] = value;
+  const enforced = (name: string): string | undefined =>
+    notes["enforced"]?.includes(name) ? named[name] : undefined;
+  // A bound that only admits more records holds without being set again.
+  const widened = AHEAD in named ? Math.max(Number(named[AHEAD]), LEAD_MS_DEFAULT) : undefined;
   const policy = named["cleanup.policy"] ?? "delete";
   return {
     partitioner: partitioner as Partitioner,
@@ -143,21 +175,25 @@ export function parseSettings(text: string): TopicSettings {
     isKept: !policy.includes("delete"),
     isAppendTime: named["message.timestamp.type"] === "LogAppendTime",
     batchBytesMax: Number(named["max.message.bytes"] ?? Infinity),
+    aheadMsMax: Number(enforced(AHEAD) ?? widened ?? enforced(DIFFERENCE) ?? LEAD_MS_DEFAULT),
+    behindMsMax: Number(enforced(BEHIND) ?? enforced(DIFFERENCE) ?? Infinity),
+    replicas: Number(notes["replicas"] ?? Infinity),
     named,
+    notes,
   };
 }
 
 /** The settings of a topic for which none were set. */
 export const NO_SETTINGS: TopicSettings = parseSettings("");
 
-/** The JSON text of a `topicConfigured` command. The same settings always give the same text. */
+/** The JSON text of a `topicConfigured` command. The same settings always give the same text. @param named With the notes. */
 export function settingsTextOf(
   partitioner: Partitioner,
   named: NamedSettings,
   mayHaveHoles = false,
 ): string {
   const wasCompacted = mayHaveHoles && !isCompacting(named) ? "true" : undefined;
-  const names = ["partitioner", "wasCompacted", ...TOPIC_SETTINGS.keys()];
+  const names = ["partitioner", "wasCompacted", ...NOTES, ...TOPIC_SETTINGS.keys()];
   return JSON.stringify({ partitioner, wasCompacted, ...named }, names);
 }
 
@@ -176,6 +212,35 @@ export function namedRule({ ttlMs, maxBytes }: RetentionRule): NamedSettings {
     ...(maxBytes > 0 && { "retention.bytes": shown(maxBytes) }),
     ...(ttlMs > 0 && { "retention.ms": shown(ttlMs) }),
   };
+}
+
+/** All settings that are set for a topic, each as it was given. */
+export function givenSettings({ named, notes }: TopicSettings, rule: RetentionRule): NamedSettings {
+  const given = { ...named, ...namedRule(rule) };
+  for (const name of RETENTION) {
+    const text = notes[name];
+    // The rule can also change without the settings.
+    if (text !== undefined && limitOf(text) === limitOf(given[name])) given[name] = text;
+  }
+  return given;
+}
+
+/** The notes of a topic after valid changes, which have given it this retention rule. */
+export function changeNotes(
+  notes: NamedSettings,
+  rule: RetentionRule,
+  changes: SettingChanges,
+): NamedSettings {
+  const { enforced: before = "", ...next }: Record<string, string> = notes;
+  for (const name of RETENTION.filter((one) => changes.has(one))) {
+    const text = changes.get(name)?.trim();
+    if (text === undefined || text === namedRule(rule)[name]) delete next[name];
+    else next[name] = text;
+  }
+  const enforced = [AHEAD, BEHIND, DIFFERENCE]
+    .filter((name) => (changes.has(name) ? changes.get(name) !== undefined : before.includes(name)))
+    .join();
+  return enforced === "" ? next : { ...next, enforced };
 }
 
 /** The settings and the retention rule of a topic after changes. Refuses an unknown name and an invalid value. */

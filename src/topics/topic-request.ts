@@ -2,7 +2,7 @@
 
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { Partitioner } from "./names.ts";
-import { namedRule, type SettingChanges, TOPIC_SETTINGS } from "./settings.ts";
+import { givenSettings, type SettingChanges, TOPIC_SETTINGS } from "./settings.ts";
 import type { Topic, WriteMode } from "./topic.ts";
 
 /** Defaults for the settings that a request to create a topic leaves out. */
@@ -20,6 +20,8 @@ export interface TopicRequest {
   readonly ttlMs?: number | undefined;
   readonly maxBytes?: number | undefined;
   readonly partitioner?: Partitioner | undefined;
+  /** The replication factor that Kafka's clients are shown. */
+  readonly replicas?: number | undefined;
   /** Settings under Kafka's names. Those of retention override `ttlMs` and `maxBytes`. */
   readonly settings?: SettingChanges | undefined;
   /** Defaults for the topic settings that the request omits. Required if `partitions` is omitted. */
@@ -53,7 +55,7 @@ export function differencesOf(
   topic: Pick<Topic, "partitions" | "mode" | "rule" | "settings">,
   asked: TopicRequest,
 ): readonly Difference[] {
-  const named = { ...topic.settings.named, ...namedRule(topic.rule) };
+  const named = givenSettings(topic.settings, topic.rule);
   const settings = [
     ["partitions", topic.partitions, asked.partitions],
     ["mode", topic.mode, asked.mode],

@@ -186,7 +186,7 @@ describe("produce and fetch", () => {
         CODE.messageTooLarge,
       ],
       [encodeBatch([{ timeMs: Date.now() + 7_200_000 }]), CODE.invalidTimestamp],
-      [encodeBatch([{ timeMs: -5 }]), CODE.invalidTimestamp],
+      [encodeBatch([{ timeMs: -(2 ** 47) }]), CODE.invalidTimestamp],
       ...CODECS.slice(1).map(
         ({ attributes, pack }) =>
           [

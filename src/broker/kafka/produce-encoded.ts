@@ -70,8 +70,11 @@ export class EncodedProducer {
   #append(waiter: number, topic: Topic, batch: EncodedBatch): Refusal | undefined {
     const { batcher, concerns, gate, writes } = this.#replica;
     const { leads } = this.#producer;
-    const { body, count, eventMsMax, partition } = batch;
-    const refusal = gate.diskRefusal ?? gate.sizeRefusal(body.length) ?? leads.refusal(eventMsMax);
+    const { body, count, eventMsMin, eventMsMax, partition } = batch;
+    const refusal =
+      gate.diskRefusal ??
+      gate.sizeRefusal(body.length) ??
+      leads.refusal(topic, eventMsMin, eventMsMax);
     if (refusal !== undefined) return refusal;
     leads.raise(topic.id, partition, eventMsMax);
     const isIdempotent = batch.producerId >= 0;

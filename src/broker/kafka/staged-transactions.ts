@@ -61,7 +61,10 @@ export class StagedTransactions {
   /** Adds a copy of a batch. A lost transaction discards it without an error, since clients repeat a batch after most errors. */
   addBatch(id: string, batch: EncodedBatch, valueBytes: number): Refusal | Decision {
     const { replica, producer, sequences } = this.#parts;
-    const refusal = replica.gate.diskRefusal ?? producer.leads.refusal(batch.eventMsMax);
+    const topic = replica.state.byId(batch.topicId);
+    const refusal =
+      replica.gate.diskRefusal ??
+      (topic && producer.leads.refusal(topic, batch.eventMsMin, batch.eventMsMax));
     if (refusal !== undefined) return refusal;
     const staged = this.#open.get(id);
     const verdict = staged?.check(batch);

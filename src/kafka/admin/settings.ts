@@ -3,9 +3,8 @@
 
 import type { SettingsRequest } from "../../broker/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
-import { RETENTION_ALL_TOPICS } from "../../model/command-codec.ts";
 import { cutText, invalidParameter } from "../../model/invalid-parameter.ts";
-import { namedRule, type SettingChanges, TOPIC_SETTINGS } from "../../topics/mod.ts";
+import { type SettingChanges, TOPIC_SETTINGS } from "../../topics/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { catchUp } from "../locate.ts";
@@ -22,55 +21,15 @@ import {
   string,
   struct,
 } from "../wire/fields.ts";
+import { nodeSettings, type Shown, shownSettings } from "./shown-settings.ts";
 import { changeCheck, FORBIDDEN, REPEATED, submitAll, UNKNOWN, type Verdict } from "./verdicts.ts";
 
-/** Kafka's numbers for what has settings, where a value comes from, the types of values, and the ways to change one. */
+/** Kafka's numbers for what has settings, and for the ways to change one. */
 const RESOURCE = { topic: 2, broker: 4, brokerLogger: 8, group: 32 } as const;
-const SOURCE = { topic: 1, cluster: 3, node: 4, fallback: 5 } as const;
-const TYPE = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 /** Most resources that one request describes. Each takes about 2 KB of the reply. */
 const DESCRIBED_MAX = 5000;
-
-interface Shown {
-  readonly name: string;
-  readonly value: string;
-  readonly source: number;
-  readonly type: number;
-  readonly isReadOnly?: boolean;
-}
-
-/** Every setting of a topic, with its present value. */
-export function shownSettings({ broker, serving }: Call, topicId: number): Shown[] {
-  const own = { ...broker.topicSettings(topicId).named, ...namedRule(broker.retention(topicId)) };
-  const common = namedRule(broker.retention(RETENTION_ALL_TOPICS));
-  return Array.from(TOPIC_SETTINGS, ([name, { type, fallback }]) => {
-    const otherwise = name === "max.message.bytes" ? `${serving.config.bodyBytesMax}` : fallback;
-    const source = name in own ? SOURCE.topic : name in common ? SOURCE.cluster : SOURCE.fallback;
-    return { name, value: own[name] ?? common[name] ?? otherwise, source, type: TYPE[type] };
-  });
-}
-
-function nodeSettings({ broker, serving: { config } }: Call): Shown[] {
-  const common = namedRule(broker.retention(RETENTION_ALL_TOPICS));
-  const settings = [
-    ["auto.create.topics.enable", config.createsTopics, TYPE.boolean],
-    ["default.replication.factor", broker.kafkaBrokers().brokers.length, TYPE.int],
-    ["delete.topic.enable", true, TYPE.boolean],
-    ["log.retention.bytes", common["retention.bytes"] ?? -1, TYPE.long],
-    ["log.retention.ms", common["retention.ms"] ?? -1, TYPE.long],
-    ["message.max.bytes", config.bodyBytesMax, TYPE.int],
-    ["num.partitions", config.kafka?.partitions, TYPE.int],
-  ] as const;
-  return settings.map(([name, value, type]) => ({
-    name,
-    value: `${value}`,
-    source: SOURCE.node,
-    type,
-    isReadOnly: true,
-  }));
-}
 
 function describe(call: Call, type: number, name: string, isCurrent: boolean): Shown[] | Verdict {
   // A broker without a name stands for the defaults that were set at run time.
@@ -114,7 +73,7 @@ export const DESCRIBE_CONFIGS = api({
       }),
     }),
   }),
-  handle: async ({ resources }, call) => {
+  handle: async ({ resources, wantsSynonyms }, call) => {
     const isCurrent = await catchUp(call);
     const message = `One request describes at most ${DESCRIBED_MAX} resources`;
     return {
@@ -126,7 +85,9 @@ export const DESCRIBE_CONFIGS = api({
         return {
           type,
           name,
-          settings: all.filter((one) => wanted.size === 0 || wanted.has(one.name)),
+          settings: all
+            .filter((one) => wanted.size === 0 || wanted.has(one.name))
+            .map((one) => (wantsSynonyms ? one : { ...one, synonyms: [] })),
         };
       }),
     };

@@ -1,4 +1,4 @@
-// CreateTopics, CreatePartitions and DeleteTopics. Every node has every partition, so replicas and their places are ignored.
+// CreateTopics, CreatePartitions and DeleteTopics. Every node has every partition, so the number of replicas is only shown.
 // The reply waits until the change is committed, whatever timeout the client gives.
 
 import type { TopicView } from "../../broker/mod.ts";
@@ -24,7 +24,8 @@ import {
   uuid,
   withDefault,
 } from "../wire/fields.ts";
-import { changesOf, shownSettings } from "./settings.ts";
+import { changesOf } from "./settings.ts";
+import { shownSettings, shownWith } from "./shown-settings.ts";
 import {
   changeCheck,
   DONE,
@@ -50,6 +51,10 @@ const NEW_TOPIC = struct({
   settings: listOf({ name: string, value: nullable(string) }),
 });
 
+/** The replication factor of a new topic; undefined if the client leaves it to the cluster. */
+const factorOf = ({ replicas, assignments }: ValueOf<typeof NEW_TOPIC>): number | undefined =>
+  replicas > 0 ? replicas : assignments[0]?.brokers.length || undefined;
+
 function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest | Verdict {
   const { name, replicas, assignments } = topic;
   if (assignments.length > 0 && (topic.partitions !== -1 || replicas !== -1))
@@ -67,7 +72,15 @@ function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest 
     return { error: CODE.invalidReplicaAssignment, message: "Partitions must be numbered from 0" };
   const settings = changesOf(topic.settings);
   if (settings === undefined) return REPEATED;
-  return { name, partitions, settings, mode: "sealed", partitioner: "murmur2", expects: "missing" };
+  return {
+    name,
+    partitions,
+    settings,
+    replicas: factorOf(topic),
+    mode: "sealed",
+    partitioner: "murmur2",
+    expects: "missing",
+  };
 }
 
 /** Creates topics, all in one log entry. */
@@ -112,13 +125,20 @@ export const CREATE_TOPICS = api({
       CODE.invalidConfig,
     );
     const { broker, version } = call;
-    const replicas = broker.kafkaBrokers().brokers.length;
+    const nodes = broker.kafkaBrokers().brokers.length;
     return {
-      topics: topics.map(({ name }, i) => {
+      topics: topics.map((topic, i) => {
+        const { name } = topic;
         const { outcome, ...verdict } = verdicts[i] ?? (DONE as (typeof verdicts)[number]);
         if (outcome === undefined || version < 5) return { name, ...verdict };
         const { topicId, partitions } = outcome;
-        if (isDryRun) return { name, partitions, replicas, settings: [] };
+        const replicas = Math.min(nodes, factorOf(topic) ?? nodes);
+        if (isDryRun) {
+          const own = topic.settings.flatMap((one) =>
+            one.value === null ? [] : [[one.name, one.value.trim()]],
+          );
+          return { name, partitions, replicas, settings: shownWith(call, Object.fromEntries(own)) };
+        }
         const settings = shownSettings(call, topicId);
         return { name, id: topicIdOf(broker, topicId), partitions, replicas, settings };
       }),

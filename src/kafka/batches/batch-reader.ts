@@ -83,6 +83,8 @@ export function readHeader(bytes: Uint8Array): BatchHeader {
 export interface RecordRules {
   /** Most bytes of a record's key, headers and value together. */
   readonly recordBytesMax: number;
+  /** The setting that `recordBytesMax` comes from. */
+  readonly limitName?: string;
   readonly keepsEventTime: boolean;
   readonly needsKeys: boolean;
 }
@@ -94,6 +96,8 @@ export const memoryOf = (bytes: Uint8Array): Memory => ({ bytes, view: viewOf(by
 export class BatchReader {
   /** The latest event time of the last batch; -1 if no record has one. */
   eventMsMax = -1;
+  /** Its earliest event time; -1 if no record has one. */
+  eventMsMin = -1;
   /** Bytes of the values of the last batch. */
   valueBytes = 0;
   readonly #kept = memoryOf(new Uint8Array(KEPT_BYTES));
@@ -117,6 +121,7 @@ export class BatchReader {
     this.#at = start;
     this.#to = 0;
     this.eventMsMax = -1;
+    this.eventMsMin = -1;
     this.valueBytes = 0;
     let keyless: number[] | undefined;
     try {
@@ -161,11 +166,11 @@ export class BatchReader {
     if (bytes > rules.recordBytesMax)
       throw new BatchRefused(
         CODE.messageTooLarge,
-        `Record has ${bytes} bytes: the limit is ${rules.recordBytesMax}`,
+        `Record has ${bytes} bytes: ${rules.limitName ?? "the limit"} is ${rules.recordBytesMax}`,
       );
 
     const hasTime = rules.keepsEventTime && timeMs !== -1;
-    if (hasTime && (timeMs < 0 || timeMs > EVENT_TIME_MS_MAX))
+    if (hasTime && Math.abs(timeMs) > EVENT_TIME_MS_MAX)
       throw new BatchRefused(CODE.invalidTimestamp, `Record has the invalid time ${timeMs}`);
     let to = this.#to;
     output.bytes[to++] =
@@ -177,6 +182,7 @@ export class BatchReader {
     if (hasTime) {
       to = putEventTime(output.bytes, to, timeMs);
       this.eventMsMax = Math.max(this.eventMsMax, timeMs);
+      if (this.eventMsMin === -1 || timeMs < this.eventMsMin) this.eventMsMin = timeMs;
     }
     if (keyBytes >= 0)
       to = copy(

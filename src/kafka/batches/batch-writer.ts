@@ -22,8 +22,8 @@ const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * valu
 const sizeOf = (length: number): number => varintSize(zigzag(length)) + Math.max(0, length);
 
 /** The time that Kafka's clients see of a record. */
-export const timeOf = (cursor: RecordCursor, isAppendTime: boolean): number =>
-  isAppendTime || cursor.eventTimeMs < 0 ? cursor.timestampMs : cursor.eventTimeMs;
+export const timeOf = (cursor: RecordCursor): number =>
+  cursor.eventTimeMs === -1 ? cursor.timestampMs : cursor.eventTimeMs;
 
 /** The batches of one partition in a reply. */
 export class BatchWriter {
@@ -34,6 +34,7 @@ export class BatchWriter {
   /** Where the open batch begins; -1 if none is open. */
   #start = -1;
   #count = 0;
+  #hasAppendTimes = false;
   #baseOffset = 0;
   #lastOffset = 0;
   #baseTimeMs = 0;
@@ -42,7 +43,7 @@ export class BatchWriter {
   #at = 0;
   #headers = 0;
 
-  /** @param isAppendTime Whether the topic's clients are told that times are those of the log. */
+  /** @param isAppendTime Whether clients are told that the time of a record without an event time is that of the log. */
   constructor(isAppendTime: boolean, capacity: number) {
     this.#isAppendTime = isAppendTime;
     this.#writer = new WireWriter(capacity);
@@ -58,13 +59,15 @@ export class BatchWriter {
   /** Adds the record at a cursor, unless all bytes would then exceed `bytesMax`. Returns whether it was added. */
   add(cursor: RecordCursor, bytesMax: number): boolean {
     const writer = this.#writer;
-    const timeMs = timeOf(cursor, this.#isAppendTime);
+    const timeMs = timeOf(cursor);
+    const isAppendTime = this.#isAppendTime && cursor.eventTimeMs === -1;
     // With the log's times, clients give the batch's time to all its records.
     const isNew =
       this.#start < 0 ||
       writer.length - this.#start > BATCH_BYTES ||
       cursor.offset - this.#baseOffset > OFFSET_DELTA_MAX ||
-      (this.#isAppendTime && timeMs !== this.#baseTimeMs);
+      isAppendTime !== this.#hasAppendTimes ||
+      (isAppendTime && timeMs !== this.#baseTimeMs);
     const timeDelta = isNew ? 0 : zigzag(timeMs - this.#baseTimeMs);
     const offsetDelta = isNew ? 0 : 2 * (cursor.offset - this.#baseOffset);
     const keyBytes = cursor.keyStart < 0 ? -1 : cursor.keyEnd - cursor.keyStart;
@@ -80,6 +83,7 @@ export class BatchWriter {
     const size = sizeOf(length) | 0;
     if (writer.length + size + (isNew ? AT.records : 0) > bytesMax) return false;
     if (isNew) this.#begin(cursor.offset, timeMs);
+    this.#hasAppendTimes = isAppendTime;
 
     let to = this.#reserve(size);
     const { bytes } = this.#output;
@@ -170,7 +174,7 @@ export class BatchWriter {
     putInt64(bytes, start + AT.baseOffset, this.#baseOffset);
     view.setInt32(start + AT.length, end - start - AT.leaderEpoch);
     view.setInt8(start + AT.magic, MAGIC);
-    view.setInt16(start + AT.attributes, this.#isAppendTime ? ATTRIBUTE.isAppendTime : 0);
+    view.setInt16(start + AT.attributes, this.#hasAppendTimes ? ATTRIBUTE.isAppendTime : 0);
     view.setInt32(start + AT.lastOffsetDelta, this.#lastOffset - this.#baseOffset);
     putInt64(bytes, start + AT.baseTime, this.#baseTimeMs);
     putInt64(bytes, start + AT.maxTime, this.#maxTimeMs);

@@ -12,7 +12,7 @@ export const damaged = (codec: string, why: string): BatchRefused =>
 export const tooLarge = (bytesMax: number): BatchRefused =>
   new BatchRefused(
     CODE.messageTooLarge,
-    `Batch has more than the ${bytesMax} bytes that the request may still have after decompression`,
+    `Batch is too large after decompression: RF_BODY_BYTES_MAX is ${bytesMax}`,
   );
 
 /** The refusals of a codec's decoder. */

@@ -66,10 +66,15 @@ export class StoredTopic {
 
   /** The partitioner and the settings of the topic, by their names. */
   get settings(): Readonly<Record<string, string>> {
-    // A restored topic gets consecutive offsets, so it does not matter whether the stored one has holes.
     const text = this.#settings.get(this.#topicId ?? 0)?.text ?? "{}";
-    const { wasCompacted: _, ...settings } = JSON.parse(text);
-    return settings;
+    const stored = Object.entries<string>(JSON.parse(text));
+    // The names of settings have a dot. Of the notes beside them, only the partitioner is needed.
+    return Object.fromEntries(
+      stored.filter(
+        ([name]) =>
+          name === "partitioner" || (name.includes(".") && !name.startsWith("retention.")),
+      ),
+    );
   }
 
   /** Names of all topics in the backup. */

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { encodeText } from "../../../src/lib/bytes.ts";
 import { succeed } from "../../../src/lib/result.ts";
-import { LEAD_MS_MAX } from "../../../src/model/keyed-commands.ts";
+import { LEAD_MS_DEFAULT } from "../../../src/model/keyed-commands.ts";
 import { traitsOf } from "../../../src/model/record.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -96,7 +96,7 @@ test("a record of a batch is refused or has its time lead, also if its event tim
     const node = SimNode.ready(simDisk());
     const topicId = node.topic("t");
     const nowMs = node.broker.now();
-    const records = [nowMs, nowMs + LEAD_MS_MAX + beyondMs].map((eventTimeMs) => ({
+    const records = [nowMs, nowMs + LEAD_MS_DEFAULT + beyondMs].map((eventTimeMs) => ({
       ...timed(eventTimeMs),
       idempotencyKey: undefined,
     }));

@@ -1,0 +1,42 @@
+// Large Produce requests submit their batches in turns, so that they neither fill the memory with unwritten entries nor keep
+// other requests waiting.
+
+/** The line of requests that wait to submit their next batches. */
+export class Turns {
+  readonly #line: (() => void)[] = [];
+  readonly #isBehind: () => boolean;
+  readonly #admitOthers: () => void;
+  #isDue = false;
+
+  /**
+   * @param isBehind Whether the log should get no more batches for now.
+   * @param admitOthers Begins the requests that wait for the log. They go first, or they would never find it free.
+   */
+  constructor(isBehind: () => boolean, admitOthers: () => void) {
+    this.#isBehind = isBehind;
+    this.#admitOthers = admitOthers;
+  }
+
+  /** Resolves in a later pass of the event loop, once the log has room and all who came earlier have had their turn. */
+  next(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#line.push(resolve);
+    this.look();
+    return promise;
+  }
+
+  /** Call it when the log may have room again. */
+  look(): void {
+    if (this.#isDue || this.#line.length === 0) return;
+    this.#isDue = true;
+    setImmediate(this.#give);
+  }
+
+  readonly #give = (): void => {
+    this.#isDue = false;
+    if (this.#isBehind()) return;
+    this.#admitOthers();
+    this.#line.shift()?.();
+    this.look();
+  };
+}

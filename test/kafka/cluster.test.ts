@@ -12,8 +12,8 @@ import { FEATURE } from "../../src/model/features.ts";
 import { isAvailable } from "../support/available.ts";
 import { expected, randomRecords } from "../support/fuzz/kafka-parsers.ts";
 import { KafkaClient, only } from "../support/kafka.ts";
-import { type Cluster, type ClusterNode, makeCluster } from "../support/process/cluster.ts";
-import { freePorts } from "../support/process/network.ts";
+import type { Cluster, ClusterNode } from "../support/process/cluster.ts";
+import { kafkaCluster } from "../support/process/kafka-cluster.ts";
 import { RELEASES } from "../support/process/releases.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
@@ -35,18 +35,6 @@ interface Said {
   read: number;
   members: number;
   summary?: { sent: number; acknowledged: Row[]; read: Row[]; log: Row[]; errors: string[] };
-}
-
-/** Creates a cluster whose nodes have Kafka listeners, and returns the listeners' addresses with it. */
-async function kafkaCluster(hasFastElections: boolean): Promise<[Cluster, string[]]> {
-  const addresses: string[] = [];
-  const envOf = (number: number) => ({ RF_KAFKA_ADDR: addresses[number] ?? "" });
-  const cluster = await makeCluster({ envOf, hasFastElections });
-  for (const { raftHost, raftPort, url } of cluster.nodes) {
-    const taken = [raftPort, Number(new URL(url).port)];
-    addresses.push(`${raftHost}:${freePorts(raftHost, 3).find((port) => !taken.includes(port))}`);
-  }
-  return [cluster, addresses];
 }
 
 async function createTopic(cluster: Cluster): Promise<void> {

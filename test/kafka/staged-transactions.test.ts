@@ -7,13 +7,16 @@ import { CODE } from "../../src/kafka/codes.ts";
 import { FIND_COORDINATOR, JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
 import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
 import { END_TXN, INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
+import { FEATURE } from "../../src/model/features.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { subscriptionOf } from "../support/kafka-consumer-bytes.ts";
 import { transactor } from "../support/kafka-transactor.ts";
-import { startCluster } from "../support/process/cluster.ts";
+import { type ClusterNode, startCluster } from "../support/process/cluster.ts";
+import { kafkaCluster } from "../support/process/kafka-cluster.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics, readAll } from "../support/process/node-client.ts";
+import { RELEASES } from "../support/process/releases.ts";
 
 setDefaultTimeout(120_000);
 
@@ -258,3 +261,60 @@ test("after the upgrade, a producer whose transaction was lost goes on behind th
   expect([await p.send(4, "gap"), await p.end(true)]).toEqual([CODE.outOfOrderSequence, 0]);
   expect(await values("upgrade")).toEqual(["a", "b"]);
 });
+
+const release = RELEASES.findLast(({ featureLevel }) => featureLevel === FEATURE.kafka);
+test.if(release?.isBuilt === true)(
+  `a rolling upgrade from ${release?.version} in the middle of transactions tears none`,
+  async () => {
+    const [made, addresses] = await kafkaCluster(false);
+    await using cluster = made;
+    for (const one of cluster.nodes) {
+      one.program = release?.program;
+      one.start();
+    }
+    await cluster.ready();
+    const [old, [next, other]] = [await cluster.leader(), await cluster.followers()];
+    if (next === undefined || other === undefined) throw new Error("The cluster has two followers");
+    const dial = ({ number, raftHost: host }: ClusterNode) =>
+      waitUntil("the node answers", async () => {
+        const port = Number(addresses[number]?.split(":")[1]);
+        const dialled = await KafkaClient.connect(port, { host });
+        return dialled.ask(FIND_COORDINATOR, { keys: ["g"] }).then(
+          () => dialled,
+          () => undefined,
+        );
+      });
+    const upgrade = async (one: ClusterNode): Promise<void> => {
+      await one.kill("SIGTERM");
+      one.program = undefined;
+      one.start();
+      await cluster.ready();
+    };
+    await createTopic(old.url, "rolling", 1);
+    await cluster.same();
+    let own = await dial(old);
+    const p = await transactor(() => own, "rolling");
+
+    expect([await p.open(), await p.send(0, "a")]).toEqual([0, 0]);
+    for (const one of [next, other]) await upgrade(one);
+    expect([await p.send(1, "b"), await p.end(true)]).toEqual([0, 0]);
+
+    await cluster.transfer(next);
+    own[Symbol.dispose]();
+    own = await dial(next);
+    await waitUntil("the transaction is open", async () => (await p.open()) === 0);
+    expect(await p.write(2, "c")).toMatchObject({ error: 0, offset: -1 });
+    await upgrade(old);
+    await next.line("feature_level_raised");
+    expect([await p.send(3, "d"), await p.end(true), await p.open()]).toEqual([0, 0, 0]);
+    expect(await p.write(4, "e")).toMatchObject({ error: 0, offset: 4 });
+
+    await cluster.transfer(other);
+    own[Symbol.dispose]();
+    own = await dial(other);
+    await waitUntil("the transaction commits", async () => (await p.end(true)) === 0);
+    own[Symbol.dispose]();
+    await cluster.same();
+    expect((await readAll(old.url, "rolling", 0)).map(({ value }) => value).join("")).toBe("abcde");
+  },
+);

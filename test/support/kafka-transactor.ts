@@ -24,7 +24,7 @@ export async function transactor(
   { timeoutMs = 600_000, isVersionTwo = false } = {},
 ) {
   const init = { id, timeoutMs, producerId: -1, epoch: -1 };
-  const { error, producerId, epoch } = await by().ask(INIT_PRODUCER_ID, init);
+  const { error, producerId, epoch } = await by().ask(INIT_PRODUCER_ID, init, 4);
   expect(error).toBe(0);
   const sender = { id, producerId, epoch };
   const write = async (sequence: number, given: string | KafkaRecord[], index = 0, name = id) => {
@@ -32,7 +32,7 @@ export async function transactor(
     const records = encodeBatch(all, { ...sender, sequence, attributes: TRANSACTIONAL });
     const topics = [{ name, partitions: [{ index, records }] }];
     const request = { transactionalId: id, acks: -1, timeoutMs: 60_000, topics };
-    return partOf(await by().ask(PRODUCE, request, isVersionTwo ? 12 : 11));
+    return partOf(await by().ask(PRODUCE, request, isVersionTwo ? 12 : 9));
   };
   return {
     sender,
@@ -40,16 +40,16 @@ export async function transactor(
     send: async (...args: Parameters<typeof write>) => (await write(...args)).error,
     async open(name = id) {
       const topics = [{ name, partitions: [0] }];
-      return partOf(await by().ask(ADD_PARTITIONS_TO_TXN, { ...sender, topics })).error;
+      return partOf(await by().ask(ADD_PARTITIONS_TO_TXN, { ...sender, topics }, 3)).error;
     },
     async move(nextOffset: number, member = { generation: -1, memberId: "" }, name = id) {
       if (!isVersionTwo) await by().ask(ADD_OFFSETS_TO_TXN, { ...sender, group: id });
       const topics = [{ name, partitions: [{ partition: 0, nextOffset }] }];
       const request = { ...sender, ...member, group: id, topics };
-      return partOf(await by().ask(TXN_OFFSET_COMMIT, request, isVersionTwo ? 5 : 4)).error;
+      return partOf(await by().ask(TXN_OFFSET_COMMIT, request, isVersionTwo ? 5 : 3)).error;
     },
     async end(isCommit: boolean) {
-      const reply = await by().ask(END_TXN, { ...sender, isCommit }, isVersionTwo ? 5 : 4);
+      const reply = await by().ask(END_TXN, { ...sender, isCommit }, isVersionTwo ? 5 : 3);
       if (reply.producerId >= 0)
         Object.assign(sender, { producerId: reply.producerId, epoch: reply.epoch });
       return reply.error;

@@ -61,9 +61,8 @@ export class KafkaClient implements Disposable {
   /** Connects, and authenticates if there is a token. @param ca Speaks TLS, and trusts this certificate. */
   static async connect(
     port: number,
-    { token, ca }: { token?: string; ca?: string } = {},
+    { token, ca, host = "127.0.0.1" }: { token?: string; ca?: string; host?: string } = {},
   ): Promise<KafkaClient> {
-    const host = "127.0.0.1";
     const socket =
       ca === undefined
         ? connect({ host, port })

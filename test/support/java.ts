@@ -1,0 +1,85 @@
+// Runs Java programs for tests. Maven resolves their jars once, into `test/artefacts`.
+
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { hasTools } from "./available.ts";
+
+const KAFKA = "4.4.0";
+const FLINK = "2.2.1";
+const kafka = (...names: readonly string[]): string[] =>
+  names.map((name) => `org.apache.kafka:${name}:${KAFKA}`);
+
+/** The libraries of each kind of program. Flink brings a Kafka client of its own. */
+const ARTIFACTS = {
+  kafka: kafka("kafka_2.13", "kafka-streams", "connect-runtime", "connect-json"),
+  mirror: ["org.apache.kafka:connect-mirror:3.9.1"],
+  flink: [
+    `org.apache.flink:flink-clients:${FLINK}`,
+    `org.apache.flink:flink-connector-base:${FLINK}`,
+    "org.apache.flink:flink-connector-kafka:5.0.0-2.2",
+  ],
+};
+
+/** Whether Java programs can be built and run. */
+export const hasJava = (): boolean => hasTools("java", "javac", "mvn");
+
+/** Returns the class path of a kind of program. */
+export async function jarsOf(kind: keyof typeof ARTIFACTS): Promise<string> {
+  const artifacts = [...ARTIFACTS[kind], "org.slf4j:slf4j-simple:1.7.36"];
+  const folder = join(import.meta.dir, "../artefacts", `jars-${Bun.hash(artifacts.join())}`);
+  if (existsSync(folder)) return join(folder, "*");
+  const partial = `${folder}.${process.pid}`;
+  const dependencies = artifacts.map((artifact) => {
+    const [group, name, version] = artifact.split(":");
+    return `<dependency><groupId>${group}</groupId><artifactId>${name}</artifactId><version>${version}</version></dependency>`;
+  });
+  mkdirSync(partial, { recursive: true });
+  const head =
+    "<modelVersion>4.0.0</modelVersion><groupId>ayder</groupId><artifactId>tests</artifactId><version>1</version>";
+  await Bun.write(
+    join(partial, "pom.xml"),
+    `<project>${head}<dependencies>${dependencies.join("")}</dependencies></project>`,
+  );
+  await Bun.$`mvn -q -B dependency:copy-dependencies -DoutputDirectory=${partial}`.cwd(partial);
+  // Another test file may have resolved them meanwhile.
+  if (existsSync(folder)) rmSync(partial, { recursive: true });
+  else renameSync(partial, folder);
+  return join(folder, "*");
+}
+
+/** A running Java program. */
+export interface JavaProcess extends AsyncDisposable {
+  /** What it has printed so far, to both streams. */
+  output(): string;
+  readonly exited: Promise<number>;
+  isAlive(): boolean;
+}
+
+/** Starts a class, or a source file. It keeps its temporary files in `directory`. */
+export function startJava(
+  classPath: string,
+  directory: string,
+  ...words: readonly string[]
+): JavaProcess {
+  const options = [
+    ...["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"],
+    ...[`-Djava.io.tmpdir=${directory}`, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"],
+  ];
+  const child = Bun.spawn(["java", ...options, "-cp", classPath, ...words], {
+    cwd: directory,
+    stderr: "pipe",
+  });
+  let output = "";
+  const read = [child.stdout, child.stderr].map(async (stream) => {
+    for await (const piece of stream) output += Buffer.from(piece).toString();
+  });
+  return {
+    output: () => output,
+    exited: Promise.all(read).then(() => child.exited),
+    isAlive: () => child.exitCode === null && child.signalCode === null,
+    async [Symbol.asyncDispose]() {
+      child.kill("SIGKILL");
+      await child.exited;
+    },
+  };
+}

@@ -5,9 +5,11 @@ import clientText from "../../docs/concepts/client.md" with { type: "text" };
 import clientsText from "../../docs/concepts/clients.md" with { type: "text" };
 import comparisonText from "../../docs/concepts/comparison.md" with { type: "text" };
 import durabilityText from "../../docs/concepts/durability.md" with { type: "text" };
+import enginesText from "../../docs/concepts/engines.md" with { type: "text" };
 import importText from "../../docs/concepts/import.md" with { type: "text" };
 import kafkaText from "../../docs/concepts/kafka.md" with { type: "text" };
 import keysText from "../../docs/concepts/keys.md" with { type: "text" };
+import movingText from "../../docs/concepts/moving.md" with { type: "text" };
 import performanceText from "../../docs/concepts/performance.md" with { type: "text" };
 import queuesText from "../../docs/concepts/queues.md" with { type: "text" };
 import sqlText from "../../docs/concepts/sql.md" with { type: "text" };
@@ -65,6 +67,18 @@ export const MANUAL: readonly Page[] = [
     title: "Kafka clients",
     file: "docs/concepts/kafka.md",
     markdown: kafkaText,
+  },
+  {
+    path: "concepts/moving",
+    title: "Moving from Kafka",
+    file: "docs/concepts/moving.md",
+    markdown: movingText,
+  },
+  {
+    path: "concepts/engines",
+    title: "Flink, Spark and Debezium",
+    file: "docs/concepts/engines.md",
+    markdown: enginesText,
   },
   {
     path: "concepts/durability",

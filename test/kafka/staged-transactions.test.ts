@@ -310,9 +310,12 @@ test.if(release?.isBuilt === true)(
     expect(await p.write(4, "e")).toMatchObject({ error: 0, offset: 4 });
 
     await cluster.transfer(other);
-    own[Symbol.dispose]();
-    own = await dial(other);
-    await waitUntil("the transaction commits", async () => (await p.end(true)) === 0);
+    // The node closes a connection that is older than its term.
+    await waitUntil("the transaction commits", async () => {
+      own[Symbol.dispose]();
+      own = await dial(other);
+      return (await p.end(true).catch(() => undefined)) === 0;
+    });
     own[Symbol.dispose]();
     await cluster.same();
     expect((await readAll(old.url, "rolling", 0)).map(({ value }) => value).join("")).toBe("abcde");

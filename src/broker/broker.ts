@@ -137,12 +137,7 @@ export class Broker {
     const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
     this.kafkaTransactions = new KafkaTransactions(parts, tuning);
     this.transactionViews = new TransactionViews(replica.state, tuning);
-    this.#encoded = new EncodedProducer(
-      replica,
-      producer,
-      sequences,
-      this.kafkaTransactions.logged,
-    );
+    this.#encoded = new EncodedProducer(parts, this.kafkaTransactions.logged, tuning);
     replica.events = this.#eventsFor(members, queues);
   }
 
@@ -314,6 +309,11 @@ export class Broker {
     } catch (error) {
       throw new InvariantError("A batch is accepted completely or refused", { cause: error });
     }
+  }
+
+  /** Divides offsets of a partition into stretches, each with the highest time that its records may have. */
+  timeStretches(topicId: number, partition: number, from: number, to: number) {
+    return this.#encoded.marks.stretches(topicId, partition, from, to);
   }
 
   /** Milliseconds by which the event times in a partition exceed their append times at most. */

@@ -133,6 +133,9 @@ export interface BrokerTuning {
   readonly withdrawAfterMs: number;
   /** A node that runs sends each other node a report within this time. */
   readonly heardMs: number;
+  /** A partition gets a time mark after this many bytes at the earliest, and keeps so many marks. */
+  readonly timeMarkBytesMin: number;
+  readonly timeMarksMax: number;
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
   /** A new leader gives each open transaction at least this many more milliseconds. */
@@ -235,6 +238,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   advertiseAgainMs: 250,
   withdrawAfterMs: 2000,
   heardMs: 2000,
+  timeMarkBytesMin: 1 << 20,
+  timeMarksMax: 256,
   transactionMsMax: 900_000,
   stagedBytesMax: 64 << 20,
   transactionGraceMs: 60_000,

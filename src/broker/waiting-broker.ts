@@ -46,6 +46,7 @@ export const WAITING_BROKER = {
   produceBatch: refusal,
   produceEncoded: refusal,
   timeLead: () => 0,
+  timeStretches: () => [],
   isBacklogged: false,
   featureLevel: 0,
   advertise: nothing,

@@ -2,6 +2,7 @@
 
 import { DamagedRecords } from "../lib/fatal.ts";
 import { ColdFailure } from "../model/cold-reads.ts";
+import type { RecordCursor } from "../model/record.ts";
 import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
@@ -45,23 +46,26 @@ async function search(
   let from = at.startOffset;
   if (appendedMs > 0) from = (await topic.offsetsSince([partition], appendedMs))[0] ?? from;
   let found = { offset: -1, timeMs: -1 };
-  const isDone = (): boolean => found.offset >= 0 && timeMs !== ASKS.latestTime;
-  // A scan ends when retention overtakes it, and the search goes on from the new start.
-  for (let first = -1; !isDone() && from > first; ) {
-    first = from;
-    await scanRecords(call, {
-      topic,
-      partition,
-      from,
-      to: at.nextOffset,
-      visit: (cursor) => {
-        const own = timeOf(cursor);
-        if (own >= timeMs && own > found.timeMs) found = { offset: cursor.offset, timeMs: own };
-        return !isDone();
-      },
-      bytesWanted: () => Infinity,
-    });
-    from = Math.max(from, topic.partition(partition).startOffset);
+  const isLatest = timeMs === ASKS.latestTime;
+  const isDone = (): boolean => found.offset >= 0 && !isLatest;
+  const visit = (cursor: RecordCursor): boolean => {
+    const [own, { offset }] = [timeOf(cursor), cursor];
+    const isBetter = own > found.timeMs || (own === found.timeMs && offset < found.offset);
+    if (own >= timeMs && isBetter) found = { offset, timeMs: own };
+    return !isDone();
+  };
+  const stretches = broker.timeStretches(topicId, partition, from, at.nextOffset);
+  if (isLatest) stretches.sort((left, right) => Math.sign(right.timeMs - left.timeMs) || 0);
+  for (const stretch of stretches) {
+    if (stretch.timeMs < Math.max(timeMs, found.timeMs)) continue;
+    if (stretch.timeMs === found.timeMs && stretch.first > found.offset) continue;
+    // A scan ends when retention overtakes it, and the search goes on from the new start.
+    for (let first = -1, next = stretch.first; !isDone() && next > first; ) {
+      first = next;
+      const range = { from: first, to: stretch.next };
+      await scanRecords(call, { topic, partition, ...range, visit, bytesWanted: () => Infinity });
+      next = Math.max(next, topic.partition(partition).startOffset);
+    }
   }
   return found;
 }

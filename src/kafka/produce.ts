@@ -260,6 +260,7 @@ class Produce {
     encoded.partition = part.index;
     encoded.count = header.count;
     encoded.eventMsMin = reader.eventMsMin;
+    encoded.isTimed = reader.isTimed;
     encoded.eventMsMax = reader.eventMsMax;
     encoded.producerId = header.producerId;
     encoded.epoch = header.epoch;

@@ -36,6 +36,8 @@ export const FEATURE = {
   loggedTransactions: 4,
   /** Feature: the members of groups are stored, so that they outlast their leader (`group-rows.ts`). */
   storedGroups: 4,
+  /** Feature: a partition has marks with the highest times of its records. */
+  timeMarks: 4,
   /** Feature: a topic's settings have notes, its bounds of timestamps hold, and an event time can lie before 1970. */
   exactSettings: 4,
 } as const;

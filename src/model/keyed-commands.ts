@@ -35,6 +35,8 @@ export const KEYED_TABLE = {
   positionPending: 13,
   /** The head of a group that has or had members, or a row of one of them (`group-rows.ts`). */
   groupRow: 14,
+  /** The highest times of the records in stretches of a partition (`broker/kafka/time-marks.ts`). */
+  timeMarks: 15,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -56,6 +56,8 @@ export interface EncodedBatch {
   eventMsMax: number;
   /** The earliest event time; -1 if no record has one. */
   eventMsMin: number;
+  /** Whether every record has an event time. */
+  isTimed: boolean;
   /** The id of an idempotent producer; -1 for other producers, whose `epoch` and `sequence` are ignored. */
   producerId: number;
   epoch: number;
@@ -76,6 +78,7 @@ export const emptyEncodedBatch = (): EncodedBatch => ({
   count: 0,
   eventMsMax: -1,
   eventMsMin: -1,
+  isTimed: false,
   producerId: -1,
   epoch: 0,
   sequence: 0,

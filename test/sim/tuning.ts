@@ -148,6 +148,8 @@ const BROKER: Choices<BrokerTuning> = {
   advertiseAgainMs: [0, 1000],
   withdrawAfterMs: [0],
   heardMs: [],
+  timeMarkBytesMin: [],
+  timeMarksMax: [],
   transactionMsMax: [],
   stagedBytesMax: [3000],
   transactionalIdsMax: [],

@@ -15,8 +15,10 @@ import { EPOCH_MAX, SEQUENCE_MAX } from "../../model/producer-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { noSuchPartition, type Topic } from "../../topics/mod.ts";
 import type { Producer } from "../produce.ts";
+import type { BrokerTuning } from "../tuning.ts";
 import { COMMAND_RESERVED_BYTES, type LoggedTransactions } from "./logged-transactions.ts";
 import { ADVANCE_RESERVED_BYTES, type Sequences, type Verdict } from "./sequences.ts";
+import { TimeMarks } from "./time-marks.ts";
 
 /** The space for a batch's producer and for its range in a transaction. */
 const STATE_RESERVED_BYTES = ADVANCE_RESERVED_BYTES + COMMAND_RESERVED_BYTES;
@@ -33,6 +35,7 @@ const INVALID = refuse(
 
 /** Adds batches of encoded records to the log. */
 export class EncodedProducer {
+  readonly marks: TimeMarks;
   readonly #sequences: Sequences;
   readonly #logged: LoggedTransactions;
   readonly #replica: Replica;
@@ -40,11 +43,15 @@ export class EncodedProducer {
   readonly #request: ProduceRequest = { ...emptyRequest(), isEncoded: true };
 
   constructor(
-    replica: Replica,
-    producer: Producer,
-    sequences: Sequences,
+    {
+      replica,
+      producer,
+      sequences,
+    }: { replica: Replica; producer: Producer; sequences: Sequences },
     logged: LoggedTransactions,
+    tuning: BrokerTuning,
   ) {
+    this.marks = new TimeMarks(replica, tuning);
     this.#logged = logged;
     this.#replica = replica;
     this.#producer = producer;
@@ -90,6 +97,13 @@ export class EncodedProducer {
     // Offsets that only the leader has can be given out again, so the answer waits for a majority at least.
     const duplicate = isIdempotent ? DUPLICATE.no : DUPLICATE.unchecked;
     concerns.add(concerns.committedAck, waiter, firstOffset, count, partition, duplicate);
+    const timeMs = batch.isTimed ? eventMsMax : Math.max(eventMsMax, batch.appendMs);
+    this.marks.note(
+      topic,
+      partition,
+      { first: firstOffset, next: firstOffset + count, timeMs },
+      body.length,
+    );
     writes.wantSubmit();
     return undefined;
   }

@@ -98,6 +98,8 @@ export class BatchReader {
   eventMsMax = -1;
   /** Its earliest event time; -1 if no record has one. */
   eventMsMin = -1;
+  /** Whether each of its records has an event time. */
+  isTimed = false;
   /** Bytes of the values of the last batch. */
   valueBytes = 0;
   readonly #kept = memoryOf(new Uint8Array(KEPT_BYTES));
@@ -122,6 +124,7 @@ export class BatchReader {
     this.#to = 0;
     this.eventMsMax = -1;
     this.eventMsMin = -1;
+    this.isTimed = true;
     this.valueBytes = 0;
     let keyless: number[] | undefined;
     try {
@@ -183,7 +186,7 @@ export class BatchReader {
       to = putEventTime(output.bytes, to, timeMs);
       this.eventMsMax = Math.max(this.eventMsMax, timeMs);
       if (this.eventMsMin === -1 || timeMs < this.eventMsMin) this.eventMsMin = timeMs;
-    }
+    } else this.isTimed = false;
     if (keyBytes >= 0)
       to = copy(
         input,

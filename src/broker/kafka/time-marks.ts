@@ -1,0 +1,127 @@
+// Keeps the highest time of the records in stretches of each partition, so that a search by event time can skip them, on the
+// disks and in the bucket alike. A mark is a fact about offsets, which stays true. Records without a mark are read.
+//
+//   value: for each mark, in the order of offsets: first offset f64 | next offset f64 | highest time f64
+
+import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
+import { FEATURE } from "../../model/features.ts";
+import { KEYED_FIXED_BYTES, KEYED_TABLE, NO_KEY } from "../../model/keyed-commands.ts";
+import type { Replica } from "../../replica/mod.ts";
+import { storedBytesOf, type Topic } from "../../topics/mod.ts";
+import type { BrokerTuning } from "../tuning.ts";
+
+/** No record from `first` up to `next` has a time above `timeMs`. */
+interface TimeMark {
+  readonly first: number;
+  next: number;
+  timeMs: number;
+}
+
+/** A partition at the leader: its marks with those that are not applied yet, and the stretch behind them. */
+interface Marking {
+  marks: TimeMark[];
+  open: TimeMark;
+  bytes: number;
+}
+
+const FIELDS = 3;
+
+const placeOf = (topicId: number, partition: number) => ({
+  table: KEYED_TABLE.timeMarks,
+  topicId,
+  partition,
+  key: NO_KEY,
+});
+
+/** Reads the time marks of partitions, and adds to them on the leader. */
+export class TimeMarks {
+  readonly #replica: Replica;
+  readonly #tuning: BrokerTuning;
+  #marking = new WeakMap<Topic, Marking[]>();
+
+  constructor(replica: Replica, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#tuning = tuning;
+    replica.leadership.onEnd(() => {
+      this.#marking = new WeakMap();
+    });
+  }
+
+  /** Divides the offsets from `from` up to `to` by the applied marks. A stretch without one may have any time. */
+  stretches(topicId: number, partition: number, from: number, to: number): TimeMark[] {
+    const stretches: TimeMark[] = [];
+    let reached = from;
+    const reach = (next: number, timeMs: number): void => {
+      if (Math.min(next, to) <= reached) return;
+      stretches.push({ first: reached, next: Math.min(next, to), timeMs });
+      reached = next;
+    };
+    for (const { first, next, timeMs } of this.#applied(topicId, partition)) {
+      reach(first, Infinity);
+      reach(next, timeMs);
+    }
+    reach(to, Infinity);
+    return stretches;
+  }
+
+  #applied(topicId: number, partition: number): TimeMark[] {
+    const value = this.#replica.state.keyed.get(placeOf(topicId, partition)) ?? NO_KEY;
+    const numbers = new Float64Array(new Uint8Array(value).buffer);
+    return Array.from({ length: numbers.length / FIELDS }, (_, i) => {
+      const [first = 0, next = 0, timeMs = 0] = numbers.subarray(FIELDS * i);
+      return { first, next, timeMs };
+    });
+  }
+
+  /** Notes a batch that was just added to the log. May close the entry being built. */
+  note(topic: Topic, partition: number, batch: TimeMark, bytes: number): void {
+    let all = this.#marking.get(topic);
+    if (all === undefined) {
+      all = [];
+      this.#marking.set(topic, all);
+    }
+    all[partition] ??= { marks: this.#applied(topic.id, partition), open: batch, bytes: 0 };
+    const marking = all[partition];
+    if (marking.open.next === batch.first && marking.bytes > 0) {
+      marking.open.next = batch.next;
+      marking.open.timeMs = Math.max(marking.open.timeMs, batch.timeMs);
+      marking.bytes += bytes;
+    } else {
+      marking.open = batch;
+      marking.bytes = bytes;
+    }
+    const { timeMarkBytesMin, timeMarksMax } = this.#tuning;
+    if (marking.bytes < timeMarkBytesMin) return;
+    if (marking.bytes * timeMarksMax < storedBytesOf(topic, partition)) return;
+    marking.bytes = 0;
+    if (this.#replica.state.featureLevel < FEATURE.timeMarks) return;
+    const startOffset = topic.startOffset[partition] ?? 0;
+    marking.marks = [...marking.marks.filter(({ next }) => next > startOffset), marking.open];
+    while (marking.marks.length > timeMarksMax) shorten(marking.marks);
+    this.#write(topic.id, partition, marking.marks);
+  }
+
+  #write(topicId: number, partition: number, marks: readonly TimeMark[]): void {
+    const { batcher } = this.#replica;
+    const numbers = marks.flatMap(({ first, next, timeMs }) => [first, next, timeMs]);
+    const value = new Uint8Array(Float64Array.from(numbers).buffer);
+    batcher.open(COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + value.length);
+    batcher.addCommand((writer) =>
+      putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),
+    );
+  }
+}
+
+/** Joins the two neighbours that span the fewest offsets. If no marks touch, drops the oldest. */
+function shorten(marks: TimeMark[]): void {
+  let best = { at: 0, span: Infinity };
+  for (const [at, { first, next }] of marks.entries()) {
+    const later = marks[at + 1];
+    if (later?.first === next && later.next - first < best.span)
+      best = { at, span: later.next - first };
+  }
+  const [gone] = marks.splice(best.at, 1);
+  const later = marks[best.at];
+  if (gone === undefined || later === undefined || best.span === Infinity) return;
+  marks[best.at] = { ...gone, next: later.next, timeMs: Math.max(gone.timeMs, later.timeMs) };
+}

@@ -45,8 +45,9 @@ export async function startRealKafka(): Promise<AsyncDisposable & { readonly por
   };
   const answers = async (): Promise<boolean> => {
     if (!broker.isAlive()) throw new Error(broker.output());
-    using client = await KafkaClient.connect(port).catch(() => undefined);
-    return (await client?.ask(METADATA, { topics: [] }, 12))?.brokers.length === 1;
+    using client = await KafkaClient.connect(port);
+    const reply = await client.ask(METADATA, { topics: [] }, 12).catch(() => undefined);
+    return reply?.brokers.length === 1;
   };
   await waitUntil("Kafka answers", answers, 300_000).catch(async (error: unknown) => {
     await stop();

@@ -29,7 +29,8 @@ import { groupServicesOf } from "./groups/group-services.ts";
 import type { KafkaGroupApi } from "./groups/kafka-groups.ts";
 import { BrokerNumbers, type KafkaBrokers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
-import { EncodedProducer } from "./kafka/produce-encoded.ts";
+import type { EncodedProducer } from "./kafka/produce-encoded.ts";
+import { Relay } from "./kafka/relay.ts";
 import { Sequences } from "./kafka/sequences.ts";
 import { type TransactionViewApi, TransactionViews } from "./kafka/transaction-views.ts";
 import { WantedTopics } from "./kafka/wanted-topics.ts";
@@ -48,7 +49,7 @@ import { type RecordRead, RecordReads } from "./record-reads.ts";
 import { RetentionPass } from "./retention-pass.ts";
 import { ROCKET_LIMITS, type RocketLimits } from "./rocket/ring.ts";
 import { RocketTopics } from "./rocket/rocket-topics.ts";
-import { hashState, StateHash } from "./state-hash.ts";
+import { beginStateHash, hashState } from "./state-hash.ts";
 import { findTime } from "./time-search.ts";
 import { onlyOutcome, type SettingsRequest, TopicChanges } from "./topic-changes.ts";
 import { Transactions } from "./transactions.ts";
@@ -80,6 +81,7 @@ export class Broker {
   readonly queues: QueueApi;
   readonly sequences: Sequences;
   readonly wantedTopics: Pick<WantedTopics, "create" | "told">;
+  readonly relay: Pick<Relay, "ask" | "serve">;
   readonly #producer: Producer;
   readonly #encoded: EncodedProducer;
   readonly #numbers: BrokerNumbers;
@@ -138,11 +140,13 @@ export class Broker {
     this.kafkaTransactions = new KafkaTransactions(parts, tuning);
     this.transactionViews = new TransactionViews(replica.state, tuning);
     this.#encoded = new EncodedProducer(parts, this.kafkaTransactions.logged, tuning);
-    replica.events = this.#eventsFor(members, queues);
+    const relay = new Relay(replica);
+    this.relay = relay;
+    replica.events = this.#eventsFor(members, queues, relay);
   }
 
   /** Passes the events of the replica on to the services that act on them. */
-  #eventsFor(members: GroupMembers, queues: Queues): Replica["events"] {
+  #eventsFor(members: GroupMembers, queues: Queues, relay: Relay): Replica["events"] {
     return {
       topicChanged: (topicId) => {
         if (this.replica.state.byId(topicId) === undefined) this.rocket.forget(topicId);
@@ -151,6 +155,7 @@ export class Broker {
       },
       keyChanged: (namespaceId, index) => this.#keyChanges.note(namespaceId, index),
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),
+      relayed: (nodeId, message) => relay.told(nodeId, message),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
       tick: () => {
         this.#keyValues.tick();
@@ -162,6 +167,7 @@ export class Broker {
         this.sequences.tick();
         this.kafkaTransactions.tick();
         this.#numbers.tick();
+        relay.tick();
       },
     };
   }
@@ -173,6 +179,7 @@ export class Broker {
       /** Whether the node serves reads. Without a leader it still serves them from its local state. */
       ready: replica.isReady,
       hasLeader: replica.raft.leaderId !== undefined,
+      term: replica.raft.term,
       /** Why the node is not ready, as a machine-readable code; empty when the node is ready. */
       reason: replica.isReady ? "" : whyNotReady(replica),
       lastSyncedBatchId: replica.raft.commitIndex,
@@ -209,6 +216,10 @@ export class Broker {
 
   topic(name: string): TopicView | undefined {
     return this.replica.state.byName(name);
+  }
+
+  topicById(topicId: number): TopicView | undefined {
+    return this.replica.state.byId(topicId);
   }
 
   /** Number of topics deleted since the node started. When the number changes, cached topic ids may be stale. */
@@ -555,19 +566,8 @@ export class Broker {
     return { appliedIndex, hash: hashState(state, kv) };
   }
 
-  /**
-   * Starts a hash of the node's applied state, which the caller then computes step by step. All nodes with the same
-   * applied index get the same hash.
-   */
-  beginStateHash(): {
-    readonly appliedIndex: number;
-    /** Checksum of the whole log up to `appliedIndex`. */
-    readonly logChecksum: number;
-    readonly hash: Pick<StateHash, "step" | "end">;
-  } {
-    const { appliedIndex, appliedChain, kv, state } = this.replica;
-    const hash = new StateHash(state, kv, this.tuning.hashStepItems);
-    return { appliedIndex, logChecksum: appliedChain.checksum, hash };
+  beginStateHash() {
+    return beginStateHash(this.replica, this.tuning.hashStepItems);
   }
 
   /** Starts a backup of the state that is applied now. Fails with `overloaded` or `not_ready`. */

@@ -11,6 +11,8 @@ export function membershipOf(replica: Replica) {
     /** Node id of the leader; undefined when none is known. */
     leaderId: replica.isRemoved ? undefined : raft.leaderId,
     term: raft.term,
+    /** The index of the last entry in this node's log. */
+    lastIndex: raft.lastIndex,
     /** The membership epoch, which increases with every change of the cluster's members. */
     epoch,
     /** Whether a membership change is still uncommitted. */

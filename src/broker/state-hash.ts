@@ -4,6 +4,7 @@
 
 import { KvHash, type KvState } from "../kv/mod.ts";
 import { PrintSum } from "../lib/checksum.ts";
+import type { Replica } from "../replica/mod.ts";
 import { TopicsHash, type TopicsState } from "../topics/mod.ts";
 
 /** Computes, step by step, the hash of the state that a node had applied when this object was created. */
@@ -49,4 +50,21 @@ export function hashState(state: TopicsState, kv: KvState): string {
     const text = hash.step();
     if (text !== undefined) return text;
   }
+}
+
+/**
+ * Starts a hash of the node's applied state, which the caller then computes step by step. All nodes with the same
+ * applied index get the same hash.
+ */
+export function beginStateHash(
+  { appliedIndex, appliedChain, kv, state }: Replica,
+  stepItems: number,
+): {
+  readonly appliedIndex: number;
+  /** Checksum of the whole log up to `appliedIndex`. */
+  readonly logChecksum: number;
+  readonly hash: Pick<StateHash, "step" | "end">;
+} {
+  const hash = new StateHash(state, kv, stepItems);
+  return { appliedIndex, logChecksum: appliedChain.checksum, hash };
 }

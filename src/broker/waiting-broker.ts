@@ -24,6 +24,7 @@ export const WAITING_BROKER = {
   status: () => ({
     ready: false,
     hasLeader: false,
+    term: 0,
     reason: "waiting_for_peers",
     lastSyncedBatchId: 0,
     segmentBytes: 0,
@@ -32,6 +33,7 @@ export const WAITING_BROKER = {
   writeGate: refusal,
   leaderGate: refusal,
   topic: nothing,
+  topicById: nothing,
   topics: none,
   topicsDeleted: 0,
   partition: () => ({ startOffset: 0, nextOffset: 0, bytes: 0 }),
@@ -52,6 +54,7 @@ export const WAITING_BROKER = {
   advertise: nothing,
   noteMembers: nothing,
   wantedTopics: { create: nothing, told: nothing },
+  relay: { ask: nothing, serve: nothing },
   kafkaBrokers: () => ({ brokers: [], leaderId: -1 }),
   writeKey: refusal,
   transact: refusal,
@@ -145,6 +148,7 @@ export const WAITING_BROKER = {
   membership: () => ({
     leaderId: undefined,
     term: 0,
+    lastIndex: 0,
     epoch: 0,
     isChanging: false,
     featureLevel: 0,

@@ -1,6 +1,20 @@
 // The list of all requests that the listener takes.
 
+import {
+  ALTER_PARTITION_REASSIGNMENTS,
+  ELECT_LEADERS,
+  LIST_PARTITION_REASSIGNMENTS,
+} from "./admin/placement.ts";
+import { DESCRIBE_QUORUM } from "./admin/quorum.ts";
 import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "./admin/records.ts";
+import { LIST_CONFIG_RESOURCES } from "./admin/resources.ts";
+import {
+  CREATE_ACLS,
+  DELETE_ACLS,
+  DESCRIBE_ACLS,
+  DESCRIBE_CLIENT_QUOTAS,
+  DESCRIBE_USER_SCRAM_CREDENTIALS,
+} from "./admin/security.ts";
 import { ALTER_CONFIGS, DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "./admin/settings.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "./admin/topics.ts";
 import {
@@ -48,4 +62,14 @@ export const APIS: readonly Api<unknown, unknown, ConnectionCall>[] = [
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
   WRITE_TXN_MARKERS,
+  DESCRIBE_QUORUM,
+  LIST_PARTITION_REASSIGNMENTS,
+  ALTER_PARTITION_REASSIGNMENTS,
+  ELECT_LEADERS,
+  LIST_CONFIG_RESOURCES,
+  DESCRIBE_ACLS,
+  CREATE_ACLS,
+  DELETE_ACLS,
+  DESCRIBE_CLIENT_QUOTAS,
+  DESCRIBE_USER_SCRAM_CREDENTIALS,
 ];

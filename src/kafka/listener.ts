@@ -6,7 +6,9 @@ import { InvariantError } from "../lib/assert.ts";
 import { FatalError } from "../lib/fatal.ts";
 import type { Logger } from "../lib/logger.ts";
 import { FEATURE } from "../model/features.ts";
+import type { RelayedRequest } from "../model/relayed.ts";
 import type { NodeListener, ServingParts } from "../serving/mod.ts";
+import { serveRelayed } from "./admin/at-leader.ts";
 import { Connection, type Owner } from "./connection.ts";
 import { RequestMemory } from "./request-memory.ts";
 import { type CloseReason, Dismissed, KafkaStats } from "./stats.ts";
@@ -126,6 +128,7 @@ export class KafkaListener implements NodeListener, Owner {
 
   tick(): void {
     if (this.#listener !== undefined) this.serving.broker.advertise(this.#address);
+    this.serving.broker.relay.serve(this.#serveRelayed);
     this.#pumpWaiting();
     this.writes.turns.look();
     const nowMs = performance.now();
@@ -134,6 +137,13 @@ export class KafkaListener implements NodeListener, Owner {
     this.writes.expire(nowMs);
     for (const connection of this.#connections) connection.look(nowMs);
   }
+
+  readonly #serveRelayed = (request: RelayedRequest): Promise<string | undefined> =>
+    serveRelayed(this.serving, request).catch((error: unknown) => {
+      if (error instanceof InvariantError || error instanceof FatalError) this.#parts.die(error);
+      this.#parts.logger.error("request_failed", { error: (error as Error).stack ?? `${error}` });
+      return undefined;
+    });
 
   /** Bun cannot change the certificate of a listening socket, so a new one replaces it. Open connections stay. */
   renewTls(tls: Tls): boolean {

@@ -1,7 +1,7 @@
 // Metadata and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
 
 import type { KafkaBrokers, TopicView } from "../broker/mod.ts";
-import { isName } from "../topics/mod.ts";
+import { isKafkasOwn, isName } from "../topics/mod.ts";
 import { api, type ConnectionCall, mayUse } from "./api.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { catchUp } from "./locate.ts";
@@ -96,7 +96,11 @@ async function createMissing(
   const { config, deadlines, longPolls } = call.serving;
   if (!mayCreate || !config.createsTopics) return new Map();
   const names = [...new Set(topics?.map(({ name }) => name ?? ""))].filter(
-    (name) => isName(name) && mayUse(call, "write", name) && call.broker.topic(name) === undefined,
+    (name) =>
+      isName(name) &&
+      !isKafkasOwn(name) &&
+      mayUse(call, "write", name) &&
+      call.broker.topic(name) === undefined,
   );
   const errors = new Map<string, number>(names.map((name) => [name, CODE.leaderNotAvailable]));
   if (names.length === 0) return errors;
@@ -208,13 +212,17 @@ export const METADATA = api({
   },
 });
 
-/** Describes the nodes. */
+/** Describes the nodes. One that is down counts as fenced. */
 export const DESCRIBE_CLUSTER = api({
   name: "DescribeCluster",
   key: 60,
-  versions: [0, 1],
+  versions: [0, 2],
   flexibleFrom: 0,
-  request: struct({ wantsOperations: bool, endpointType: since(1, int8) }),
+  request: struct({
+    wantsOperations: bool,
+    endpointType: since(1, int8),
+    wantsFenced: since(2, bool),
+  }),
   reply: struct({
     throttleMs: int32,
     error: int16,
@@ -222,11 +230,18 @@ export const DESCRIBE_CLUSTER = api({
     endpointType: since(1, withDefault(1, int8)),
     clusterId: string,
     controllerId: int32,
-    brokers: listOf({ id: int32, host: string, port: int32, rack: nullable(string) }),
+    brokers: listOf({
+      id: int32,
+      host: string,
+      port: int32,
+      rack: nullable(string),
+      isFenced: since(2, bool),
+    }),
     operations,
   }),
-  handle: ({ wantsOperations }, call: ConnectionCall) => {
-    const { brokers, leaderId } = liveBrokers(call);
+  handle: ({ wantsOperations, wantsFenced }, call: ConnectionCall) => {
+    const { brokers: all, leaderId } = wantsFenced ? call.broker.kafkaBrokers() : liveBrokers(call);
+    const brokers = all.map((one) => ({ ...one, isFenced: one.state === "down" }));
     const bits = wantsOperations ? permitted(call, ON_CLUSTER) : undefined;
     return { clusterId: call.broker.logId, controllerId: leaderId, brokers, operations: bits };
   },

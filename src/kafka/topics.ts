@@ -1,6 +1,7 @@
 // Topics as Kafka's clients see them: without rocket topics, and with an id of 16 bytes.
 
 import type { BrokerApi, TopicView } from "../broker/mod.ts";
+import { int32At } from "./wire/reader.ts";
 
 /** Whether Kafka's clients see a topic. */
 export const isListed = (topic: TopicView): boolean => topic.mode !== "rocket";
@@ -30,10 +31,8 @@ export function topicIdOf(broker: BrokerApi, topicId: number): Uint8Array {
 
 /** Returns a function that finds the listed topic with an id. */
 export function topicFinder(broker: BrokerApi): (id: Uint8Array) => TopicView | undefined {
-  let byNumber: ReadonlyMap<number, TopicView> | undefined;
   return (id) => {
-    byNumber ??= new Map(Array.from(broker.topics(), (topic) => [topic.id, topic]));
-    const topic = byNumber.get(Buffer.from(id).readUInt32BE(12));
+    const topic = broker.topicById(int32At(id, 12) >>> 0);
     if (topic === undefined || !isListed(topic)) return undefined;
     return Buffer.compare(id, topicIdOf(broker, topic.id)) === 0 ? topic : undefined;
   };

@@ -40,6 +40,10 @@ export const FEATURE = {
   timeMarks: 4,
   /** Feature: a topic's settings have notes, its bounds of timestamps hold, and an event time can lie before 1970. */
   exactSettings: 4,
+  /** Feature: followers pass Kafka's admin requests on to the leader (the control messages of `relayed.ts`). */
+  kafkaRelay: 4,
+  /** Feature: Kafka's clients see the Raft term as the leader epoch. Every node must show it, and answer questions about it. */
+  leaderEpochs: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

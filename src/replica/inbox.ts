@@ -4,6 +4,7 @@ import { assert } from "../lib/assert.ts";
 import { viewOf } from "../lib/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../log/mod.ts";
 import type { KafkaAddress } from "../model/cluster.ts";
+import type { RelayMessage } from "../model/relayed.ts";
 import type { Vitals } from "../model/vitals.ts";
 import type { AppendMessage, RaftMessage } from "../raft/mod.ts";
 import type { Compaction } from "./compaction.ts";
@@ -30,6 +31,7 @@ interface Receivers {
   readonly peerVitals: Map<string, Vitals>;
   readonly events: {
     readonly advertised: (nodeId: string, address: KafkaAddress) => void;
+    readonly relayed: (nodeId: string, message: RelayMessage) => void;
     readonly topicsWanted: (names: readonly string[], partitions: number) => void;
   };
 }
@@ -90,6 +92,8 @@ export class Inbox {
       if (peer.control.kind === "full") transfers.notePeerDiskFull(from.nodeId);
       if (peer.control.kind === "topicsWanted")
         this.#to.events.topicsWanted(peer.control.names, peer.control.partitions);
+      if (peer.control.kind === "kafkaRequest" || peer.control.kind === "kafkaReply")
+        this.#to.events.relayed(from.nodeId, peer.control);
       if (peer.control.kind === "kafkaAddress")
         this.#to.events.advertised(from.nodeId, peer.control);
       incarnations.handle(from, peer.control);

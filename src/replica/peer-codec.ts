@@ -10,6 +10,7 @@ import {
   type Membership,
   parseMembership,
 } from "../model/cluster.ts";
+import { isRelayMessage, type RelayMessage } from "../model/relayed.ts";
 import { isVitals, type Vitals } from "../model/vitals.ts";
 import { decodeMessage, encodeMessage, type RaftMessage } from "../raft/mod.ts";
 
@@ -81,6 +82,7 @@ export type ControlMessage =
       readonly names: readonly string[];
       readonly partitions: number;
     }
+  | RelayMessage
   /** The sender's condition, about once a second. Sent only from feature level 3 on. */
   | { readonly kind: "vitals"; readonly vitals: Vitals }
   /** The leader's question about pairs of partition key and offset, and the keys that are clean (`clean-scan.ts`). From level 3 on. */
@@ -334,6 +336,9 @@ function readControl(said: Said): ControlMessage | undefined {
       const areNames = Array.isArray(names) && names.every((name) => typeof name === "string");
       return areNames && isCount(partitions) ? { kind, names, partitions } : undefined;
     }
+    case "kafkaRequest":
+    case "kafkaReply":
+      return isRelayMessage(said) ? said : undefined;
     case "kafkaAddress": {
       const { host, port } = said;
       const isHost = typeof host === "string" && host.length <= HOST_LENGTH_MAX;

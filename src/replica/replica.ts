@@ -15,6 +15,7 @@ import {
 import { isAlone, isMember, type KafkaAddress, type Membership } from "../model/cluster.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import type { ProduceSink } from "../model/produce.ts";
+import type { RelayMessage } from "../model/relayed.ts";
 import type { Vitals } from "../model/vitals.ts";
 import { type RaftState, termAt } from "../raft/mod.ts";
 import type { TopicsState } from "../topics/mod.ts";
@@ -68,6 +69,8 @@ export interface ReplicaEvents {
   readonly keyChanged: (namespaceId: number, index: number) => void;
   /** Called when another node has sent the names of topics that its Kafka clients want. */
   readonly topicsWanted: (names: readonly string[], partitions: number) => void;
+  /** Called when another node has passed on a request of a Kafka client, or has answered one. */
+  readonly relayed: (nodeId: string, message: RelayMessage) => void;
   /** Called when another node has sent the address of its Kafka listener. */
   readonly advertised: (nodeId: string, address: KafkaAddress) => void;
 }
@@ -111,6 +114,7 @@ export class Replica {
     keyChanged: ignore,
     advertised: ignore,
     topicsWanted: ignore,
+    relayed: ignore,
   };
   /** Called when this replica's log files were replaced, or its data directory got a new id: the caller must open a new replica. */
   onReplaced: () => void = ignore;

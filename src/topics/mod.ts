@@ -9,6 +9,7 @@ export { MessageTable } from "./message-table.ts";
 export {
   choosePartition,
   isKafkaGroupName,
+  isKafkasOwn,
   isLabel,
   isName,
   LABEL_RULE,

@@ -28,6 +28,10 @@ export const isLabel = (text: string): boolean => LABEL.test(text) && text !== "
 export const isKafkaGroupName = (text: string): boolean =>
   /^.{1,255}$/su.test(text) && text[0] !== "\0";
 
+/** Whether a topic is internal in Kafka. Its clients must not create it here: tools would take the empty topic for Kafka's. */
+export const isKafkasOwn = (topic: string): boolean =>
+  ["__consumer_offsets", "__transaction_state", "__share_group_state"].includes(topic);
+
 /** The hashes by which a key can choose its partition: Ayder's own, that of Kafka's Java client, and that of librdkafka. */
 export const PARTITIONERS = ["xxhash32", "murmur2", "crc32"] as const;
 

@@ -1,9 +1,9 @@
 // Creates the topics that Kafka's clients ask for in their metadata. They ask any node and never turn to the leader for
-// that, so a follower passes the names on.
+// that, so a follower passes the names on. Unlike `relay.ts`, this works with nodes of feature level 3.
 
 import { FEATURE } from "../../model/features.ts";
 import type { Replica } from "../../replica/mod.ts";
-import type { TopicRequest } from "../../topics/mod.ts";
+import { isKafkasOwn, type TopicRequest } from "../../topics/mod.ts";
 import type { TopicChanges } from "../topic-changes.ts";
 
 const requestFor = (name: string, partitions: number): TopicRequest => ({
@@ -38,6 +38,10 @@ export class WantedTopics {
 
   /** A follower has passed names on. Its client asks again if they are not created, so nothing is answered. */
   told(names: readonly string[], partitions: number): void {
-    if (this.#replica.isLeading) void this.create(names, partitions);
+    if (this.#replica.isLeading)
+      void this.create(
+        names.filter((name) => !isKafkasOwn(name)),
+        partitions,
+      );
   }
 }

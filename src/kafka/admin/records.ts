@@ -18,6 +18,7 @@ import {
   struct,
   withDefault,
 } from "../wire/fields.ts";
+import { commitMs } from "./verdicts.ts";
 
 /** The offset in DeleteRecords that stands for the end of the partition. */
 const AT_END = -1;
@@ -29,6 +30,7 @@ async function deleteBefore(
   name: string,
   partition: number,
   offset: number,
+  timeoutMs: number,
 ): Promise<{ readonly startOffset?: number; readonly error?: number }> {
   const refusal = call.broker.writeGate();
   if (refusal !== undefined) return { error: codeOf(refusal) };
@@ -44,6 +46,7 @@ async function deleteBefore(
   if (beforeOffset <= startOffset) return { startOffset };
   const deleted = await call.serving.deadlines.bound(
     call.broker.deleteBefore({ topic: name, partition, beforeOffset }),
+    commitMs(call, timeoutMs),
   );
   return deleted.ok ? { startOffset: beforeOffset } : { error: codeOf(deleted.error) };
 }
@@ -65,7 +68,7 @@ export const DELETE_RECORDS = api({
       partitions: listOf({ index: int32, startOffset: withDefault(-1, int64), error: int16 }),
     }),
   }),
-  handle: async ({ topics }, call) => {
+  handle: async ({ topics, timeoutMs }, call) => {
     // After a timeout, the other partitions would each wait as long.
     let givenUp: number | undefined = (await catchUp(call)) ? undefined : CODE.notLeader;
     const replies = [];
@@ -75,7 +78,9 @@ export const DELETE_RECORDS = api({
         if (call.signal.aborted) break;
         const error = mayUse(call, "full", name) ? givenUp : CODE.topicAuthorizationFailed;
         const outcome =
-          error === undefined ? await deleteBefore(call, name, index, offset) : { error };
+          error === undefined
+            ? await deleteBefore(call, name, index, offset, timeoutMs)
+            : { error };
         if (outcome.error === CODE.requestTimedOut) givenUp = outcome.error;
         partitions.push({ index, ...outcome });
       }

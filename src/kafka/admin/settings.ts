@@ -21,6 +21,7 @@ import {
   string,
   struct,
 } from "../wire/fields.ts";
+import { atLeader } from "./at-leader.ts";
 import { nodeSettings, type Shown, shownSettings } from "./shown-settings.ts";
 import { changeCheck, FORBIDDEN, REPEATED, submitAll, UNKNOWN, type Verdict } from "./verdicts.ts";
 
@@ -144,7 +145,7 @@ const ALTERED = struct({
 });
 
 /** Replaces all settings of topics: those that the request does not name get their defaults. */
-export const ALTER_CONFIGS = api({
+export const ALTER_CONFIGS = atLeader({
   name: "AlterConfigs",
   key: 33,
   versions: [0, 2],
@@ -158,6 +159,7 @@ export const ALTER_CONFIGS = api({
     isDryRun: bool,
   }),
   reply: ALTERED,
+  verdictsOf: ({ resources }) => resources,
   handle: ({ resources, isDryRun }, call) =>
     alter(call, resources, isDryRun, (settings) => () => {
       const resets = Array.from(TOPIC_SETTINGS.keys(), (name) => [name, undefined] as const);
@@ -191,7 +193,7 @@ const incrementally =
   };
 
 /** Sets or resets single settings of topics, and adds items to lists or removes them. */
-export const INCREMENTAL_ALTER_CONFIGS = api({
+export const INCREMENTAL_ALTER_CONFIGS = atLeader({
   name: "IncrementalAlterConfigs",
   key: 44,
   versions: [0, 1],
@@ -205,5 +207,6 @@ export const INCREMENTAL_ALTER_CONFIGS = api({
     isDryRun: bool,
   }),
   reply: ALTERED,
+  verdictsOf: ({ resources }) => resources,
   handle: ({ resources, isDryRun }, call) => alter(call, resources, isDryRun, incrementally),
 });

@@ -1,12 +1,12 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Every node has every partition, so the number of replicas is only shown.
-// The reply waits until the change is committed, whatever timeout the client gives.
+// The reply waits until the change is committed.
 
 import type { TopicView } from "../../broker/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
-import type { TopicRequest } from "../../topics/mod.ts";
-import { api, type Call } from "../api.ts";
+import { isKafkasOwn, type TopicRequest } from "../../topics/mod.ts";
+import type { Call } from "../api.ts";
 import { CODE } from "../codes.ts";
-import { catchUp } from "../locate.ts";
+import { confirmLead } from "../locate.ts";
 import { isListed, listedTopic, topicFinder, topicIdOf } from "../topics.ts";
 import type { ValueOf } from "../wire/fields.ts";
 import {
@@ -24,10 +24,12 @@ import {
   uuid,
   withDefault,
 } from "../wire/fields.ts";
+import { atLeader } from "./at-leader.ts";
 import { changesOf } from "./settings.ts";
 import { shownSettings, shownWith } from "./shown-settings.ts";
 import {
   changeCheck,
+  commitMs,
   DONE,
   REPEATED,
   submitAll,
@@ -57,6 +59,8 @@ const factorOf = ({ replicas, assignments }: ValueOf<typeof NEW_TOPIC>): number 
 
 function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest | Verdict {
   const { name, replicas, assignments } = topic;
+  if (isKafkasOwn(name) && call.broker.topic(name) === undefined)
+    return { error: CODE.invalidRequest, message: "The node has none of Kafka's internal topics" };
   if (assignments.length > 0 && (topic.partitions !== -1 || replicas !== -1))
     return { error: CODE.invalidRequest, message: "Give either assignments or numbers, not both" };
   if (replicas === 0 || replicas < -1)
@@ -84,19 +88,19 @@ function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest 
 }
 
 /** Creates topics, all in one log entry. */
-export const CREATE_TOPICS = api({
+export const CREATE_TOPICS = atLeader({
   name: "CreateTopics",
   key: 19,
-  versions: [2, 7],
+  versions: [0, 7],
   flexibleFrom: 5,
-  request: struct({ topics: list(NEW_TOPIC), timeoutMs: int32, isDryRun: bool }),
+  request: struct({ topics: list(NEW_TOPIC), timeoutMs: int32, isDryRun: since(1, bool) }),
   reply: struct({
-    throttleMs: int32,
+    throttleMs: since(2, int32),
     topics: listOf({
       name: string,
       id: since(7, uuid),
       error: int16,
-      message: nullable(string),
+      message: since(1, nullable(string)),
       partitions: since(5, withDefault(-1, int32)),
       replicas: since(5, withDefault(-1, int16)),
       settings: since(
@@ -113,7 +117,8 @@ export const CREATE_TOPICS = api({
       ),
     }),
   }),
-  handle: async ({ topics, isDryRun }, call) => {
+  verdictsOf: ({ topics }) => topics,
+  handle: async ({ topics, timeoutMs, isDryRun }, call) => {
     const check = changeCheck(
       call,
       topics.map(({ name }) => name),
@@ -123,6 +128,7 @@ export const CREATE_TOPICS = api({
       topics.map((topic) => check(topic.name) ?? requestFor(call, topic)),
       (requests: readonly TopicRequest[]) => call.broker.createTopics(requests, isDryRun),
       CODE.invalidConfig,
+      timeoutMs,
     );
     const { broker, version } = call;
     const nodes = broker.kafkaBrokers().brokers.length;
@@ -147,7 +153,7 @@ export const CREATE_TOPICS = api({
 });
 
 /** Adds partitions to topics, all in one log entry. */
-export const CREATE_PARTITIONS = api({
+export const CREATE_PARTITIONS = atLeader({
   name: "CreatePartitions",
   key: 37,
   versions: [0, 3],
@@ -165,7 +171,8 @@ export const CREATE_PARTITIONS = api({
     throttleMs: int32,
     topics: listOf({ name: string, error: int16, message: nullable(string) }),
   }),
-  handle: async ({ topics, isDryRun }, call) => {
+  verdictsOf: ({ topics }) => topics,
+  handle: async ({ topics, timeoutMs, isDryRun }, call) => {
     const check = changeCheck(
       call,
       topics.map(({ name }) => name),
@@ -180,32 +187,42 @@ export const CREATE_PARTITIONS = api({
       topics.map(({ name, partitions }) => check(name) ?? growth(name, partitions)),
       (requests: readonly TopicRequest[]) => call.broker.createTopics(requests, isDryRun),
       CODE.invalidPartitions,
+      timeoutMs,
     );
     return { topics: topics.map(({ name }, i) => ({ name, ...verdicts[i] })) };
   },
 });
+
+const NAME_AND_ID: Verdict = {
+  error: CODE.invalidRequest,
+  message: "Give either the name or the id of a topic, not both",
+};
 
 /** @param byId Set if the client has named the topic by its id. */
 async function deleteTopic(
   call: Call,
   name: string,
   byId: TopicView | undefined,
+  timeoutMs: number,
 ): Promise<Verdict> {
   const refusal = call.broker.writeGate();
   if (refusal !== undefined) return verdictOf(refusal);
   const topic = byId ?? listedTopic(call.broker, name);
   if (topic === undefined) return UNKNOWN;
-  const deleted = await call.serving.deadlines.bound(call.broker.deleteTopic(topic));
+  const deleted = await call.serving.deadlines.bound(
+    call.broker.deleteTopic(topic),
+    commitMs(call, timeoutMs),
+  );
   if (deleted.ok) return DONE;
   const isGone = byId !== undefined && deleted.error.code === "topic_not_found";
   return isGone ? { error: CODE.unknownTopicId } : verdictOf(deleted.error);
 }
 
 /** Deletes topics by name or id, one after the other. */
-export const DELETE_TOPICS = api({
+export const DELETE_TOPICS = atLeader({
   name: "DeleteTopics",
   key: 20,
-  versions: [1, 6],
+  versions: [0, 6],
   flexibleFrom: 4,
   request: struct({
     topics: since(6, listOf({ name: nullable(string), id: uuid })),
@@ -213,7 +230,7 @@ export const DELETE_TOPICS = api({
     timeoutMs: int32,
   }),
   reply: struct({
-    throttleMs: int32,
+    throttleMs: since(1, int32),
     topics: listOf({
       name: nullable(string),
       id: since(6, uuid),
@@ -221,8 +238,9 @@ export const DELETE_TOPICS = api({
       message: since(5, nullable(string)),
     }),
   }),
-  handle: async ({ topics, names }, call) => {
-    const isCurrent = await catchUp(call);
+  verdictsOf: ({ topics }) => topics,
+  handle: async ({ topics, names, timeoutMs }, call) => {
+    const isCurrent = await confirmLead(call);
     const withId = topicFinder(call.broker);
     const nameOf = (id: Uint8Array): string | null => {
       const name = withId(id)?.name;
@@ -232,7 +250,7 @@ export const DELETE_TOPICS = api({
       ...names.map((name) => ({ name, id: undefined, byId: undefined })),
       ...topics.map(({ name, id }) => ({
         name: name ?? nameOf(id),
-        id: id.slice(),
+        id,
         byId: name === null ? withId(id) : undefined,
       })),
     ];
@@ -245,10 +263,13 @@ export const DELETE_TOPICS = api({
     let givenUp: Verdict | undefined = isCurrent ? undefined : { error: CODE.notController };
     for (const { name, id, byId } of wanted) {
       if (call.signal.aborted) break;
-      const verdict =
-        name === null
+      // The two could name different topics: the id may be that of a deleted topic with this name.
+      const hasBoth = byId === undefined && name !== null && id?.some((byte) => byte !== 0);
+      const verdict = hasBoth
+        ? NAME_AND_ID
+        : name === null
           ? (givenUp ?? { error: CODE.unknownTopicId })
-          : (check(name) ?? givenUp ?? (await deleteTopic(call, name, byId)));
+          : (check(name) ?? givenUp ?? (await deleteTopic(call, name, byId, timeoutMs)));
       if (verdict.error === CODE.requestTimedOut) givenUp = verdict;
       replies.push({ name, id, ...verdict });
     }

@@ -33,6 +33,10 @@ export const verdictOf = (refusal: Refusal, invalid: number = CODE.invalidReques
   message: refusal.message,
 });
 
+/** Milliseconds for which a change waits to be committed. Clients give 0 or little to mean "do not wait for every broker". */
+export const commitMs = ({ serving }: Call, timeoutMs: number): number =>
+  Math.max(timeoutMs, serving.config.writeTimeoutMs);
+
 /** Returns a function that tells why a request may not change one of its topics; undefined when it may. */
 export function changeCheck(
   call: Call,
@@ -50,16 +54,18 @@ export function changeCheck(
 /**
  * Submits together those items that have no verdict yet. Resolves to the verdict of every item, in order.
  * @param invalid The error for an invalid parameter.
+ * @param timeoutMs The request's own timeout, if it has one.
  */
 export async function submitAll<Request extends { readonly name: string }, T>(
   call: Call,
   items: readonly (Request | Verdict)[],
   submit: (requests: readonly Request[]) => Promise<Result<readonly Result<T, Refusal>[], Refusal>>,
   invalid: number,
+  timeoutMs = 0,
 ): Promise<readonly (Verdict & { readonly outcome?: T })[]> {
   const requests = items.filter((item): item is Request => !("error" in item));
   if (requests.length === 0) return items as readonly Verdict[];
-  const all = await call.serving.deadlines.bound(submit(requests));
+  const all = await call.serving.deadlines.bound(submit(requests), commitMs(call, timeoutMs));
   let next = 0;
   return items.map((item) => {
     if ("error" in item) return item;

@@ -20,11 +20,11 @@ export class WireReader {
   #lastText = "";
 
   /** Points the reader at the message in `bytes[start, end)`. */
-  reset(bytes: Buffer, start = 0, end = bytes.length): this {
+  reset(bytes: Buffer, start = 0, end = bytes.length, itemsMax = ITEMS_MAX): this {
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
-    this.#itemsLeft = ITEMS_MAX;
+    this.#itemsLeft = itemsMax;
     return this;
   }
 

@@ -1,0 +1,138 @@
+// Makes a request that only the leader can carry out work at every node. A follower passes it on with the scope of its token.
+// While no node leads, or the leader changes, the request is repeated until its time is over, as Kafka's brokers do.
+
+import { FEATURE } from "../../model/features.ts";
+import type { RelayedRequest } from "../../model/relayed.ts";
+import { Grant, type ServingParts } from "../../serving/mod.ts";
+import type { Api, Call } from "../api.ts";
+import { CODE } from "../codes.ts";
+import type { Field, Form, Given } from "../wire/fields.ts";
+import { ITEMS_MAX, WireReader } from "../wire/reader.ts";
+import { WireWriter } from "../wire/writer.ts";
+
+/** Milliseconds between two attempts. */
+const AGAIN_MS = 50;
+/** Most characters of base64 in a request and in a reply. They must fit into one message between nodes. */
+const REQUEST_LENGTH_MAX = 4_194_304;
+const REPLY_LENGTH_MAX = 50_331_648;
+
+/** A request that only the leader can carry out. Elsewhere, its handler changes nothing and answers `notController`. */
+interface LeaderApi<Request, Reply> extends Api<Request, Reply> {
+  handle(request: Request, call: Call): NoInfer<Promise<Given<Reply>>>;
+  /** The parts of a reply that have an error. They must be the reply's own objects. */
+  verdictsOf(reply: NoInfer<Given<Reply>>): readonly { error?: number | undefined }[] | undefined;
+}
+
+const BY_KEY = new Map<number, LeaderApi<unknown, unknown>>();
+
+/** Declares a request that works at every node, although only the leader can carry it out. */
+export function atLeader<Request, Reply>(declared: LeaderApi<Request, Reply>): Api<Request, Reply> {
+  BY_KEY.set(declared.key, declared as LeaderApi<unknown, unknown>);
+  return { ...declared, handle: (request, call) => carryOut(declared, request, call) };
+}
+
+/** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request. */
+export async function serveRelayed(
+  serving: ServingParts,
+  { key, version, body, access, topics }: RelayedRequest,
+): Promise<string | undefined> {
+  const declared = BY_KEY.get(key);
+  if (declared === undefined || version > declared.versions[1]) return undefined;
+  const scope = topics?.map((pattern) => ({
+    prefix: pattern.replace(/\*$/, ""),
+    isExact: !pattern.endsWith("*"),
+  }));
+  const call: Call = {
+    version,
+    serving,
+    get broker() {
+      return serving.broker;
+    },
+    grant: new Grant({ access, scope, rate: undefined }),
+    clientId: "",
+    clientHost: "",
+    connectedMs: performance.now(),
+    signal: new AbortController().signal,
+  };
+  const form = formOf(declared, version);
+  const reply = await declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
+  const encoded = encode(declared.reply, form, reply);
+  return encoded.length <= REPLY_LENGTH_MAX ? encoded : undefined;
+}
+
+async function carryOut<Request, Reply>(
+  declared: LeaderApi<Request, Reply>,
+  given: Request,
+  call: Call,
+): Promise<Given<Reply>> {
+  const { config, lifecycle, longPolls } = call.serving;
+  const form = formOf(declared, call.version);
+  // Ids are views of the connection's input, so each attempt takes them from a copy.
+  const body = encode(declared.request, form, given as Given<Request>);
+  const here = (): Promise<Given<Reply>> =>
+    declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
+  if (call.broker.featureLevel < FEATURE.kafkaRelay || body.length > REQUEST_LENGTH_MAX)
+    return here();
+  const { timeoutMs = 0 } = given as { readonly timeoutMs?: number };
+  const untilMs = performance.now() + (timeoutMs > 0 ? timeoutMs : config.writeTimeoutMs);
+  const leftMs = (): number => untilMs - performance.now();
+  const there = async (): Promise<Given<Reply> | undefined> => {
+    const reply = await askLeader(call, declared.key, body, leftMs());
+    return reply === undefined ? reply : (decode(declared.reply, form, reply) as Given<Reply>);
+  };
+  let reply: Given<Reply> | undefined;
+  do {
+    reply = await (call.broker.leaderGate() === undefined ? here() : there());
+    const errors = (reply && declared.verdictsOf(reply))?.map(({ error }) => error ?? CODE.none);
+    // A request that is done in part is not repeated: that would report the done part as an error.
+    const isRefused = errors?.includes(CODE.notController) && !errors.includes(CODE.none);
+    if (reply !== undefined && !isRefused) return reply;
+    if (!(await longPolls.wait(call.signal, AGAIN_MS, () => () => undefined)).ok) break;
+  } while (leftMs() > 0 && !call.signal.aborted && !lifecycle.isStopping);
+  reply ??= await here();
+  if (leftMs() > 0) return reply;
+  for (const verdict of declared.verdictsOf(reply) ?? [])
+    if (verdict.error === CODE.notController)
+      Object.assign(verdict, { error: CODE.requestTimedOut, message: NO_ANSWER });
+  return reply;
+}
+
+const NO_ANSWER = "No leader has answered in time: a change may still be stored later";
+
+/** Resolves to the leader's reply; undefined if none has come. */
+async function askLeader(
+  call: Call,
+  key: number,
+  body: string,
+  waitMs: number,
+): Promise<string | undefined> {
+  const { grant, version } = call;
+  const access = grant.allows("full") ? "full" : grant.allows("write") ? "write" : "read";
+  let reply: string | undefined;
+  await call.serving.longPolls.wait(call.signal, Math.max(1, waitMs), (wake) => {
+    const request = { key, version, body, access, topics: grant.patterns } as const;
+    const cancel = call.broker.relay.ask(request, (answer) => {
+      reply = answer;
+      wake();
+    });
+    if (cancel === undefined) queueMicrotask(wake);
+    return () => cancel?.();
+  });
+  return reply;
+}
+
+const formOf = ({ flexibleFrom }: Pick<Api, "flexibleFrom">, version: number): Form => ({
+  version,
+  isFlexible: version >= (flexibleFrom ?? Infinity),
+});
+
+function encode<T>(field: Field<T>, form: Form, value: Given<T>): string {
+  const writer = new WireWriter();
+  field.encoder(form)(writer, value);
+  return writer.written().toString("base64");
+}
+
+function decode<T>(field: Field<T>, form: Form, text: string, itemsMax = Infinity): T {
+  const bytes = Buffer.from(text, "base64");
+  return field.decoder(form)(new WireReader().reset(bytes, 0, bytes.length, itemsMax));
+}

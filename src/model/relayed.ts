@@ -1,0 +1,39 @@
+// The messages with which a follower has the leader carry out a request of a Kafka client. From feature level 4 on.
+
+/** A request, and what its client's token permits. The token itself stays on the follower. */
+export interface RelayedRequest {
+  /** Kafka's number and version of the request. */
+  readonly key: number;
+  readonly version: number;
+  /** The request without its header, in base64. */
+  readonly body: string;
+  readonly access: "read" | "write" | "full";
+  /** The topics that the token covers, like `orders.*`; undefined for all. */
+  readonly topics: readonly string[] | undefined;
+}
+
+/** A control message of the relay. A reply is in base64, and missing if the node has declined the request. */
+export type RelayMessage =
+  | {
+      readonly kind: "kafkaRequest";
+      readonly id: string;
+      readonly term: number;
+      readonly request: RelayedRequest;
+    }
+  | { readonly kind: "kafkaReply"; readonly id: string; readonly reply: string | undefined };
+
+/** Whether what a peer has sent is a valid message of the relay. */
+export function isRelayMessage(said: object): said is RelayMessage {
+  const { kind, id, term, request, reply } = said as Readonly<Record<string, unknown>>;
+  if (typeof id !== "string") return false;
+  if (kind === "kafkaReply") return reply === undefined || typeof reply === "string";
+  const { key, version, body, access, topics = [] } = (request ?? {}) as Partial<RelayedRequest>;
+  return (
+    kind === "kafkaRequest" &&
+    [term, key, version].every(Number.isSafeInteger) &&
+    typeof body === "string" &&
+    (access === "read" || access === "write" || access === "full") &&
+    Array.isArray(topics) &&
+    topics.every((pattern) => typeof pattern === "string")
+  );
+}

@@ -1,0 +1,100 @@
+// Kafka's admin requests at the followers of a cluster of real processes.
+
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { DESCRIBE_QUORUM } from "../../src/kafka/admin/quorum.ts";
+import {
+  ALTER_CONFIGS,
+  DESCRIBE_CONFIGS,
+  INCREMENTAL_ALTER_CONFIGS,
+} from "../../src/kafka/admin/settings.ts";
+import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
+import { CODE } from "../../src/kafka/codes.ts";
+import { METADATA } from "../../src/kafka/metadata.ts";
+import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
+
+setDefaultTimeout(180_000);
+const [WRITER, NARROW] = ["the-token-of-writers", "the-token-of-some"];
+const timeoutMs = 60_000;
+
+let cluster: Cluster;
+const clientOf = async (node: ClusterNode, token = "dev"): Promise<KafkaClient> =>
+  KafkaClient.connect(await kafkaPort(node), { token });
+
+beforeAll(async () => {
+  const RF_BEARER_TOKENS = `dev,${WRITER}@write,${NARROW}@admin=some.*+one`;
+  cluster = await startCluster({ env: { ...KAFKA_ENV, RF_BEARER_TOKENS } });
+  await cluster.until("all nodes are listed", async () => {
+    using client = await clientOf(await cluster.follower()).catch(() => undefined);
+    return (await client?.ask(METADATA, { topics: [] }))?.brokers.length === 3 || undefined;
+  });
+});
+afterAll(() => cluster[Symbol.asyncDispose]());
+
+const errorsOf = (items: readonly { readonly error: number }[]) => items.map(({ error }) => error);
+const creation = (...names: string[]) => ({
+  topics: names.map((name) => ({ name, partitions: 1, replicas: -1 })),
+  timeoutMs,
+});
+const retention = (name: string, value: string) => ({
+  resources: [{ type: 2, name, settings: [{ name: "retention.ms", value }] }],
+});
+
+test("a follower creates, configures, extends and deletes a topic", async () => {
+  using client = await clientOf(await cluster.follower());
+  const { error, id } = only((await client.ask(CREATE_TOPICS, creation("t"))).topics);
+  expect(error).toBe(CODE.none);
+  expect(errorsOf((await client.ask(CREATE_TOPICS, creation("t"), 0)).topics)).toEqual([
+    CODE.topicAlreadyExists,
+  ]);
+  for (const [api, value] of [
+    [ALTER_CONFIGS, "1000000"],
+    [INCREMENTAL_ALTER_CONFIGS, "2000000"],
+  ] as const) {
+    const { resources } = await client.ask(api as typeof ALTER_CONFIGS, retention("t", value));
+    const asked = { resources: [{ type: 2, name: "t", only: ["retention.ms"] }] };
+    const { settings } = only((await client.ask(DESCRIBE_CONFIGS, asked)).resources);
+    expect([errorsOf(resources), only(settings).value]).toEqual([[0], value]);
+  }
+  await client.ask(CREATE_PARTITIONS, { topics: [{ name: "t", partitions: 4 }], timeoutMs });
+  const shown = async () => only((await client.ask(METADATA, { topics: [{ id }] })).topics);
+  expect((await shown()).partitions.length).toBe(4);
+  const deleted = await client.ask(DELETE_TOPICS, { topics: [{ id }], timeoutMs });
+  expect([only(deleted.topics).error, (await shown()).error]).toEqual([0, CODE.unknownTopicId]);
+});
+
+test("the leader applies the scope of the token that the follower has seen", async () => {
+  const refused = CODE.topicAuthorizationFailed;
+  const request = creation("some.a", "one", "one.more", "other");
+  for (const [token, errors] of [
+    [WRITER, [refused, refused, refused, refused]],
+    [NARROW, [0, 0, refused, refused]],
+  ] as const) {
+    using client = await clientOf(await cluster.follower(), token);
+    expect(errorsOf((await client.ask(CREATE_TOPICS, request)).topics)).toEqual([...errors]);
+  }
+});
+
+test("a follower describes the quorum as the leader sees it", async () => {
+  using client = await clientOf(await cluster.follower());
+  const topics = [{ name: "__cluster_metadata", partitions: [{ index: 0 }] }];
+  const quorum = only(only((await client.ask(DESCRIBE_QUORUM, { topics })).topics).partitions);
+  const { controllerId, brokers } = await client.ask(METADATA, { topics: [] });
+  expect(quorum).toMatchObject({ error: 0, leaderId: controllerId, observers: [] });
+  expect(quorum.voters.map(({ id }) => id).sort()).toEqual(brokers.map(({ id }) => id));
+  const holders = quorum.voters.filter(({ endOffset }) => endOffset >= quorum.committedOffset);
+  expect([quorum.committedOffset > 0, holders.length >= 2]).toEqual([true, true]);
+});
+
+test("a request outlasts its leader, and times out without a majority", async () => {
+  const [first, follower] = [await cluster.leader(), await cluster.follower()];
+  using client = await clientOf(follower);
+  first.pause();
+  expect(errorsOf((await client.ask(CREATE_TOPICS, creation("late"))).topics)).toEqual([0]);
+
+  await first.kill("SIGKILL");
+  const third = cluster.nodes.find((node) => node !== first && node !== follower);
+  await third?.kill("SIGKILL");
+  const { topics } = await client.ask(CREATE_TOPICS, { ...creation("never"), timeoutMs: 300 });
+  expect(errorsOf(topics)).toEqual([CODE.requestTimedOut]);
+});

@@ -1,0 +1,105 @@
+// The requests of Kafka's tools on the binary: what the node says about features that it has in another form, or not at all.
+
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import {
+  ALTER_PARTITION_REASSIGNMENTS,
+  ELECT_LEADERS,
+  LIST_PARTITION_REASSIGNMENTS,
+} from "../../src/kafka/admin/placement.ts";
+import { LIST_CONFIG_RESOURCES } from "../../src/kafka/admin/resources.ts";
+import {
+  CREATE_ACLS,
+  DELETE_ACLS,
+  DESCRIBE_ACLS,
+  DESCRIBE_CLIENT_QUOTAS,
+  DESCRIBE_USER_SCRAM_CREDENTIALS,
+} from "../../src/kafka/admin/security.ts";
+import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
+import { CODE } from "../../src/kafka/codes.ts";
+import { METADATA } from "../../src/kafka/metadata.ts";
+import { temporaryDirectory } from "../support/disk/real-disk.ts";
+import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import { type RunningNode, startNode } from "../support/process/node.ts";
+import { createTopic } from "../support/process/node-client.ts";
+
+setDefaultTimeout(60_000);
+const directory = temporaryDirectory();
+let node: RunningNode;
+let client: KafkaClient;
+
+beforeAll(async () => {
+  node = await startNode({ dataDir: join(directory.path, "data"), env: KAFKA_ENV });
+  client = await KafkaClient.connect(await kafkaPort(node));
+  await create("t");
+});
+afterAll(async () => {
+  client[Symbol.dispose]();
+  await node.kill("SIGKILL");
+  directory.clean();
+});
+
+const errorsOf = (items: readonly { readonly error: number }[]) => items.map(({ error }) => error);
+const create = async (name: string) =>
+  only(
+    (await client.ask(CREATE_TOPICS, { topics: [{ name, partitions: 1, replicas: 1 }] })).topics,
+  );
+const shown = async (name: string, mayCreate = false) =>
+  only((await client.ask(METADATA, { topics: [{ name }], mayCreate })).topics);
+
+test("DeleteTopics with the id of a deleted topic leaves its successor alone", async () => {
+  const name = "again";
+  const { id } = await create(name);
+  await client.ask(DELETE_TOPICS, { names: [name] }, 0);
+  expect((await create(name)).error).toBe(CODE.none);
+  const errors = [];
+  for (const topic of [{ name, id }, { id }])
+    errors.push(only((await client.ask(DELETE_TOPICS, { topics: [topic] })).topics).error);
+  expect(errors).toEqual([CODE.invalidRequest, CODE.unknownTopicId]);
+  expect((await shown(name)).error).toBe(CODE.none);
+});
+
+test("Kafka's clients cannot create __consumer_offsets, but can use one that exists", async () => {
+  const name = "__consumer_offsets";
+  expect(errorsOf([await create(name), await shown(name, true)])).toEqual([
+    CODE.invalidRequest,
+    CODE.unknownTopicOrPartition,
+  ]);
+  await createTopic(node.url, name, 1);
+  const produced = await client.produce(name, 0, [{ value: "v" }]);
+  expect(errorsOf([await shown(name), produced])).toEqual([0, 0]);
+});
+
+test("no reassignment runs or starts, and no election is needed", async () => {
+  expect(await client.ask(LIST_PARTITION_REASSIGNMENTS, {})).toMatchObject({
+    error: 0,
+    topics: [],
+  });
+  const partitions = [{ index: 0 }, { index: 0, replicas: [7] }, { index: 1 }];
+  const altered = await client.ask(ALTER_PARTITION_REASSIGNMENTS, {
+    topics: [{ name: "t", partitions }],
+  });
+  expect(errorsOf(only(altered.topics).partitions)).toEqual([85, 39, 3]);
+  const elected = await client.ask(ELECT_LEADERS, { topics: [{ name: "t", partitions: [0, 1] }] });
+  expect(errorsOf(only(elected.topics).partitions)).toEqual([84, 3]);
+});
+
+test("ACLs are disabled, and there are no quotas and SCRAM users", async () => {
+  const acls = [
+    await client.ask(DESCRIBE_ACLS, {}),
+    ...(await client.ask(CREATE_ACLS, { acls: [{ resource: "t" }] })).results,
+    ...(await client.ask(DELETE_ACLS, { filters: [{}] })).results,
+  ];
+  expect(errorsOf(acls)).toEqual([54, 54, 54]);
+  expect(await client.ask(DESCRIBE_CLIENT_QUOTAS, {})).toMatchObject({ error: 0, entries: [] });
+  expect((await client.ask(DESCRIBE_USER_SCRAM_CREDENTIALS, {})).users).toEqual([]);
+  const named = await client.ask(DESCRIBE_USER_SCRAM_CREDENTIALS, { users: [{ user: "me" }] });
+  expect(errorsOf(named.users)).toEqual([91]);
+});
+
+test("ListConfigResources lists the types that are asked for", async () => {
+  const listed = async (...types: number[]) =>
+    (await client.ask(LIST_CONFIG_RESOURCES, { types })).resources;
+  expect([await listed(4), await listed(16)]).toEqual([[{ name: "1", type: 4 }], []]);
+  expect(await listed()).toContainEqual({ name: "t", type: 2 });
+});

@@ -29,7 +29,7 @@ import { groupServicesOf } from "./groups/group-services.ts";
 import type { KafkaGroupApi } from "./groups/kafka-groups.ts";
 import { BrokerNumbers, type KafkaBrokers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
-import type { EncodedProducer } from "./kafka/produce-encoded.ts";
+import { EncodedProducer } from "./kafka/produce-encoded.ts";
 import { Relay } from "./kafka/relay.ts";
 import { Sequences } from "./kafka/sequences.ts";
 import { type TransactionViewApi, TransactionViews } from "./kafka/transaction-views.ts";

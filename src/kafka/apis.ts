@@ -24,6 +24,7 @@ import {
   WRITE_TXN_MARKERS,
 } from "./admin/transactions.ts";
 import type { Api, ConnectionCall } from "./api.ts";
+import { OFFSET_FOR_LEADER_EPOCH } from "./epoch-ends.ts";
 import { FETCH } from "./fetch.ts";
 import { GROUP_APIS } from "./groups/apis.ts";
 import { LIST_OFFSETS } from "./list-offsets.ts";
@@ -47,6 +48,7 @@ export const APIS: readonly Api<unknown, unknown, ConnectionCall>[] = [
   END_TXN,
   FETCH,
   LIST_OFFSETS,
+  OFFSET_FOR_LEADER_EPOCH,
   METADATA,
   DESCRIBE_CLUSTER,
   ...GROUP_APIS,

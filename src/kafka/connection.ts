@@ -374,7 +374,8 @@ export class Connection implements Line {
     this.#exchanges.length = 0;
     this.#park();
     // `end` would wait for a client that does not read.
-    if (error === undefined) this.#socket.end();
+    const isIdle = error instanceof Dismissed && error.reason === "idle";
+    if (error === undefined || isIdle) this.#socket.end();
     else this.#socket.terminate();
     this.shared.closed(this, error);
   }

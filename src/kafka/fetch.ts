@@ -2,11 +2,13 @@
 
 import { limits } from "../config/mod.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
-import { ColdPartitions, type Held, type HeldTopic, Overtaken } from "../serving/mod.ts";
+import { ColdPartitions, type Held, Overtaken } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
-import { confirmLead, type Located, locate } from "./locate.ts";
+import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
+import { type Found, isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
+import { confirmLead, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
 import {
   bytes,
@@ -21,12 +23,16 @@ import {
   since,
   string,
   struct,
+  until,
+  uuid,
   type ValueOf,
   withDefault,
 } from "./wire/fields.ts";
 
+const NAME_OR_ID = { name: until(12, string), id: since(13, uuid) };
+
 const REQUEST = struct({
-  replicaId: int32,
+  replicaId: until(14, int32),
   waitMs: int32,
   minBytes: int32,
   maxBytes: int32,
@@ -34,7 +40,7 @@ const REQUEST = struct({
   sessionId: since(7, int32),
   sessionEpoch: since(7, withDefault(-1, int32)),
   topics: listOf({
-    name: string,
+    ...NAME_OR_ID,
     partitions: listOf({
       index: int32,
       leaderEpoch: since(9, withDefault(-1, int32)),
@@ -44,7 +50,7 @@ const REQUEST = struct({
       maxBytes: int32,
     }),
   }),
-  forgotten: since(7, listOf({ name: string, partitions: list(int32) })),
+  forgotten: since(7, listOf({ ...NAME_OR_ID, partitions: list(int32) })),
   rack: since(11, string),
 });
 
@@ -62,34 +68,25 @@ const PARTITION = struct({
 type Request = ValueOf<typeof REQUEST>;
 type PartitionReply = Given<ValueOf<typeof PARTITION>>;
 
-/** A partition of a request, as the node's state has it now. */
-interface Wanted extends Located {
-  readonly index: number;
-  readonly offset: number;
-  readonly maxBytes: number;
-  /** The number of readable records from the offset on, at most. */
-  readonly count: number;
-}
-
-/** With more partitions, a waiting fetch listens to their topics: that wakes it more often, and takes less memory. */
-const WATCHED_PARTITIONS_MAX = 256;
 /** A reply may take one of this many shares of the free memory for replies. */
 const FREE_SHARES = 8;
 /** About the bytes by which a record is larger in a batch than in the log. */
 const RECORD_GROWTH_BYTES = 4;
 
-/** A partition of a request that this node can read. */
-type Found = Wanted & { readonly topic: HeldTopic };
+/** The first version that names topics by their ids. */
+const BY_ID = 13;
 
-const isFound = (one: Wanted): one is Found => one.error === CODE.none;
+/** The cold reads that a connection's last fetch has left running, and the places that it has asked for. */
+const unfinished = new WeakMap<AbortSignal, { places: string; cold: ColdPartitions }>();
 
 const wantedOf = (call: Call, { topics }: Request): Wanted[] =>
-  topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ index, offset, maxBytes }) => {
+  topics.flatMap(({ name, id, partitions }) =>
+    partitions.map(({ index, leaderEpoch, offset, maxBytes }) => {
       const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = locate(
         call,
-        name,
+        call.version >= BY_ID ? id : name,
         index,
+        leaderEpoch,
       );
       const isOutside = error === CODE.none && (offset < startOffset || offset > writtenOffset);
       const code = isOutside ? CODE.offsetOutOfRange : error;
@@ -112,32 +109,6 @@ const wantedOf = (call: Call, { topics }: Request): Wanted[] =>
 /** About how many bytes a partition has from the wanted offset on. */
 const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =>
   count === 0 ? 0 : count * (bytes / (nextOffset - startOffset) + RECORD_GROWTH_BYTES);
-
-/** Waits until a request has an error or enough records, or until its time is over. */
-async function waitFor(call: Call, request: Request): Promise<Wanted[]> {
-  const { longPolls, lifecycle } = call.serving;
-  const untilMs = performance.now() + Math.min(request.waitMs, limits.LONG_POLL_MS_MAX);
-  for (;;) {
-    const wanted = wantedOf(call, request);
-    const leftMs = untilMs - performance.now();
-    if (leftMs <= 0 || lifecycle.isStopping || call.signal.aborted) return wanted;
-    if (wanted.length === 0 || !wanted.every(isFound)) return wanted;
-    if (wanted.reduce((sum, one) => sum + bytesAhead(one), 0) >= request.minBytes) return wanted;
-    const waited = await longPolls.wait(call.signal, leftMs, (wake) => {
-      const { broker } = call;
-      const cancels =
-        wanted.length <= WATCHED_PARTITIONS_MAX
-          ? wanted.map((one) => one.topic.onRecords(one.index, one.nextOffset, wake))
-          : [...new Set(wanted.map(({ topic }) => topic.id))].map((topicId) =>
-              broker.onAnyRecord(topicId, wake),
-            );
-      return () => {
-        for (const cancel of cancels) cancel();
-      };
-    });
-    if (!waited.ok) return wanted;
-  }
-}
 
 /** The records of one reply, within its limit and the node's memory for replies. */
 class Page {
@@ -203,6 +174,7 @@ class Page {
     this.#held.add(Math.max(0, writer.length - capacity));
     this.#bytes += writer.length;
     const records = writer.finish();
+    stampEpoch(records, leaderEpochOf(broker));
     return { ...withoutRecords(wanted), error, records };
   }
 
@@ -227,28 +199,61 @@ const withoutRecords = ({
   stableOffset: nextOffset,
 });
 
+/**
+ * Whether the client knows a later leader than this node, which believes that it leads. If a majority confirms this node, the
+ * client's epoch is from a log that a restore has replaced. It is served then, or it would wait for that epoch for ever.
+ */
+function knowsLaterLeader({ broker }: Call, { topics }: Request): boolean {
+  const present = leaderEpochOf(broker);
+  if (present === NO_EPOCH || broker.leaderGate() !== undefined) return false;
+  return topics.some(({ partitions }) => partitions.some((one) => one.leaderEpoch > present));
+}
+
 async function partitionsOf(call: Call, request: Request): Promise<PartitionReply[]> {
-  let wanted = await waitFor(call, request);
+  const untilMs = performance.now() + Math.min(request.waitMs, limits.LONG_POLL_MS_MAX);
+  const look = (): Wanted[] => wantedOf(call, request);
+  if (knowsLaterLeader(call, request) && !(await confirmLead(call)))
+    return look().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
+  let wanted = await waitForBytes(call, look, request.minBytes, untilMs);
   // These errors make a consumer reset its offset, so a deposed leader must not give them.
   const resets: readonly number[] = [CODE.offsetOutOfRange, CODE.unknownTopicOrPartition];
   if (wanted.some(({ error }) => resets.includes(error))) {
     const isLeading = await confirmLead(call);
-    wanted = wantedOf(call, request);
+    wanted = look();
     if (!isLeading) return wanted.map(({ index }) => ({ index, error: CODE.notLeader }));
   }
+  // The same fetch again takes over the cold reads of the last one, so that it gets their records or errors however slow they are.
+  const last = unfinished.get(call.signal);
+  unfinished.delete(call.signal);
+  const cold =
+    last !== undefined && last.places === placesOf(wanted) ? last.cold : new ColdPartitions();
   // A reply waits for the bucket only while it has nothing else to say.
-  const cold = new ColdPartitions();
   for (;;) {
     const replies = await readPage(call, request, wanted, cold);
     const isEmpty = replies.every(({ error, records }) => error === CODE.none && !records?.length);
     if (!isEmpty || !cold.isExpecting || call.signal.aborted) return replies;
+    // A client that gives no wait time asks for the records that exist.
+    const leftMs = request.waitMs > 0 ? untilMs - performance.now() : Infinity;
+    if (leftMs <= 0) {
+      unfinished.set(call.signal, { places: placesOf(wanted), cold });
+      return replies;
+    }
     const ends = wanted.filter(isFound).filter((one) => one.offset >= one.nextOffset);
-    await cold.next(ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })));
-    wanted = wantedOf(call, request);
+    await cold.next(
+      ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })),
+      leftMs === Infinity ? undefined : (wake) => call.serving.alarms.after(leftMs, wake),
+    );
+    wanted = look();
     // The next fetch gets such an error, once the lead is confirmed.
     if (!wanted.every(isFound)) return replies;
   }
 }
+
+const placesOf = (wanted: readonly Wanted[]): string =>
+  wanted
+    .map(({ topic, index, offset }) => `${topic?.id} ${index} ${offset}`)
+    .sort()
+    .join();
 
 const hasRecords = (one: Wanted): one is Found => isFound(one) && one.offset < one.nextOffset;
 
@@ -277,23 +282,27 @@ async function readPage(
 export const FETCH = api({
   name: "Fetch",
   key: 1,
-  versions: [4, 12],
+  versions: [4, 17],
   flexibleFrom: 12,
   request: REQUEST,
   reply: struct({
     throttleMs: int32,
     error: since(7, int16),
     sessionId: since(7, int32),
-    topics: listOf({ name: string, partitions: list(PARTITION) }),
+    topics: listOf({ ...NAME_OR_ID, partitions: list(PARTITION) }),
   }),
   handle: async (request, call: ConnectionCall) => {
     if (request.sessionId !== 0 && request.sessionEpoch > 0)
       return { error: CODE.fetchSessionIdNotFound };
-    const replies = await partitionsOf(call, request);
+    // An id is a view of the connection's input.
+    const asked = request.topics.map((one) =>
+      call.version >= BY_ID ? { ...one, id: one.id.slice() } : one,
+    );
+    const replies = await partitionsOf(call, { ...request, topics: asked });
     let next = 0;
-    const topics = request.topics.map(({ name, partitions }) => {
+    const topics = asked.map(({ name, id, partitions }) => {
       next += partitions.length;
-      return { name, partitions: replies.slice(next - partitions.length, next) };
+      return { name, id, partitions: replies.slice(next - partitions.length, next) };
     });
     return { throttleMs: call.throttleMs, topics };
   },

@@ -7,6 +7,7 @@ import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
+import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
 import { confirmLead, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
 import {
@@ -22,7 +23,7 @@ import {
 } from "./wire/fields.ts";
 
 /** What a negative time asks for. */
-const ASKS = { next: -1, first: -2, latestTime: -3 } as const;
+const ASKS = { next: -1, first: -2, latestTime: -3, firstLocal: -4 } as const;
 
 const READ_COMMITTED = 1;
 
@@ -75,16 +76,21 @@ async function find(
   call: Call,
   bucket: { isDown: boolean },
   name: string,
-  partition: number,
-  timeMs: number,
+  {
+    index: partition,
+    leaderEpoch,
+    timeMs,
+  }: Readonly<Record<"index" | "leaderEpoch" | "timeMs", number>>,
   isolation: number,
 ): Promise<Found> {
-  const at = locate(call, name, partition);
+  const at = locate(call, name, partition, leaderEpoch);
   if (at.topic === undefined) return { error: at.error };
   // Kafka Streams restores its state up to the end for `read_uncommitted`, so that must be the true one.
   if (timeMs === ASKS.next)
     return { offset: isolation === READ_COMMITTED ? at.nextOffset : at.writtenOffset };
   if (timeMs === ASKS.first) return { offset: at.startOffset };
+  if (timeMs === ASKS.firstLocal && call.version >= 8)
+    return { offset: at.topic.localStart(partition) };
   if (timeMs < ASKS.latestTime) return { error: CODE.unsupportedVersion };
   if (bucket.isDown && at.topic.isCold(partition, at.startOffset))
     return { error: CODE.storageError };
@@ -102,7 +108,7 @@ async function find(
 export const LIST_OFFSETS = api({
   name: "ListOffsets",
   key: 2,
-  versions: [1, 7],
+  versions: [1, 8],
   flexibleFrom: 6,
   request: struct({
     replicaId: int32,
@@ -131,11 +137,12 @@ export const LIST_OFFSETS = api({
     const bucket = { isDown: false };
     for (const { name, partitions: asked } of request.topics) {
       const partitions = [];
-      for (const { index, timeMs } of asked) {
-        const found = isLeading
-          ? await find(call, bucket, name, index, timeMs, request.isolation)
+      for (const one of asked) {
+        const found: Found = isLeading
+          ? await find(call, bucket, name, one, request.isolation)
           : { error: CODE.notLeader };
-        partitions.push({ index, ...found });
+        const leaderEpoch = (found.offset ?? -1) < 0 ? NO_EPOCH : leaderEpochOf(call.broker);
+        partitions.push({ index: one.index, leaderEpoch, ...found });
       }
       topics.push({ name, partitions });
     }

@@ -3,7 +3,8 @@
 import { HeldTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
-import { topicWith } from "./topics.ts";
+import { isFenced } from "./epochs.ts";
+import { topicFinder, topicWith } from "./topics.ts";
 
 /** Longest wait in milliseconds until a majority confirms that the node's state is current. */
 const BARRIER_MS = 2000;
@@ -29,11 +30,23 @@ const failed = (error: number): Located => ({
   bytes: 0,
 });
 
-/** Finds a partition that the client may read, on the leader. */
-export function locate(call: Call, name: string, partition: number): Located {
+/**
+ * Finds a partition that the client may read, on the leader.
+ * @param nameOrId The topic. @param epoch The leader epoch that the client knows.
+ */
+export function locate(
+  call: Call,
+  nameOrId: string | Uint8Array,
+  partition: number,
+  epoch: number,
+): Located {
   const { broker } = call;
-  if (!mayUse(call, "read", name)) return failed(CODE.topicAuthorizationFailed);
+  const name = typeof nameOrId === "string" ? nameOrId : topicFinder(broker)(nameOrId)?.name;
+  if (name !== undefined && !mayUse(call, "read", name))
+    return failed(CODE.topicAuthorizationFailed);
   if (broker.leaderGate() !== undefined) return failed(CODE.notLeader);
+  if (name === undefined) return failed(CODE.unknownTopicId);
+  if (isFenced(broker, epoch)) return failed(CODE.fencedLeaderEpoch);
   const found = topicWith(broker, name, partition);
   if (found === undefined) return failed(CODE.unknownTopicOrPartition);
   const topic = new HeldTopic(call.serving, found);

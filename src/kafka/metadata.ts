@@ -4,6 +4,7 @@ import type { KafkaBrokers, TopicView } from "../broker/mod.ts";
 import { isKafkasOwn, isName } from "../topics/mod.ts";
 import { api, type ConnectionCall, mayUse } from "./api.ts";
 import { CODE, codeOf } from "./codes.ts";
+import { leaderEpochOf } from "./epochs.ts";
 import { catchUp } from "./locate.ts";
 import { isListed, listedTopic, topicFinder, topicIdOf } from "./topics.ts";
 import {
@@ -131,6 +132,7 @@ function topicsOf(
   const { broker, grant, version } = call;
   const { brokers, leaderId } = broker.kafkaBrokers();
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
+  const leaderEpoch = leaderEpochOf(broker);
   // The leader is among the replicas of a topic that shows fewer than there are nodes.
   const ranked = brokers.toSorted((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId));
   const placesOf = (count: number) => {
@@ -149,7 +151,7 @@ function topicsOf(
     const partitions = shared[count] ?? [];
     shared[count] = partitions;
     for (let index = partitions.length; index < topic.partitions; index++)
-      partitions.push({ error, index, leaderId, ...placesOf(count) });
+      partitions.push({ error, index, leaderId, leaderEpoch, ...placesOf(count) });
     const id = version >= 10 ? topicIdOf(broker, topic.id) : undefined;
     return {
       name: topic.name,

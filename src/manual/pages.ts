@@ -34,6 +34,7 @@ import commandLineText from "../../docs/reference/command-line.md" with { type: 
 import configurationText from "../../docs/reference/configuration.md" with { type: "text" };
 import errorsText from "../../docs/reference/errors.md" with { type: "text" };
 import httpText from "../../docs/reference/http.md" with { type: "text" };
+import requestsText from "../../docs/reference/kafka-requests.md" with { type: "text" };
 import metricsText from "../../docs/reference/metrics.md" with { type: "text" };
 import startText from "../../docs/start.md" with { type: "text" };
 import upgradingText from "../../UPGRADING.md" with { type: "text" };
@@ -238,6 +239,12 @@ export const MANUAL: readonly Page[] = [
     title: "Command line",
     file: "docs/reference/command-line.md",
     markdown: commandLineText,
+  },
+  {
+    path: "reference/kafka-requests",
+    title: "Kafka requests",
+    file: "docs/reference/kafka-requests.md",
+    markdown: requestsText,
   },
   {
     path: "reference/metrics",

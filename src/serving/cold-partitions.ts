@@ -83,13 +83,17 @@ export class ColdPartitions {
     };
   }
 
-  /** Resolves when a wait for the bucket has ended, or one of the partitions that are read to their end gets a record. */
-  async next(ends: readonly End[]): Promise<void> {
+  /**
+   * Resolves when a wait for the bucket has ended, or one of the partitions that are read to their end gets a record.
+   * @param subscribe Asks something else to end the wait, and returns a function that cancels that.
+   */
+  async next(ends: readonly End[], subscribe?: (wake: () => void) => () => void): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancels = ends.map(({ topic, partition, offset }) =>
       topic.onRecords(partition, offset, resolve),
     );
     cancels.push(this.onLoaded(resolve));
+    if (subscribe !== undefined) cancels.push(subscribe(resolve));
     await promise;
     for (const cancel of cancels) cancel();
   }

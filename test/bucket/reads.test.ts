@@ -283,7 +283,15 @@ describe.skipIf(!hasMinio())("records in packs", () => {
         ).toEqual([0, 1]);
         const lease = { topic: "t", group: "late", limit: 10 };
         expect(await ask(leader, "/broker/lease", lease)).toMatchObject(hot);
+        // A fetch keeps its wait time, and a later one gets the error of the read that it has begun.
+        const impatient = () => kafka.fetch("t", 0, 1500, { waitMs: 200 });
+        expect(await impatient()).toMatchObject({ error: CODE.none, records: [] });
         expect(hasFailed).toBe(false);
+        const told = waitUntil(
+          "a short fetch fails",
+          async () => (await impatient()).error !== 0,
+          120_000,
+        );
 
         cold.push(send(leader, "/broker/lease", { method: "POST", body: JSON.stringify(lease) }));
         for (const reply of await Promise.all(cold)) {
@@ -291,6 +299,7 @@ describe.skipIf(!hasMinio())("records in packs", () => {
           expect([reply.status, reply.headers.get("retry-after")]).toEqual([503, "1"]);
         }
         expect((await coldFetch).error).toBe(CODE.storageError);
+        await told;
         expect(await coldTail).toContain("bucket_unavailable");
         console.log(`Cold reads failed after ${Math.round(performance.now() - startMs)} ms`);
       } finally {

@@ -7,6 +7,7 @@ import {
   ELECT_LEADERS,
   LIST_PARTITION_REASSIGNMENTS,
 } from "../../src/kafka/admin/placement.ts";
+import { DESCRIBE_LOG_DIRS } from "../../src/kafka/admin/records.ts";
 import { LIST_CONFIG_RESOURCES } from "../../src/kafka/admin/resources.ts";
 import {
   CREATE_ACLS,
@@ -15,11 +16,13 @@ import {
   DESCRIBE_CLIENT_QUOTAS,
   DESCRIBE_USER_SCRAM_CREDENTIALS,
 } from "../../src/kafka/admin/security.ts";
+import { DESCRIBE_CONFIGS } from "../../src/kafka/admin/settings.ts";
 import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
 import { CODE } from "../../src/kafka/codes.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import { describeRequests, REFERENCE_FILE } from "../support/kafka-reference.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 import { createTopic } from "../support/process/node-client.ts";
 
@@ -95,6 +98,31 @@ test("ACLs are disabled, and there are no quotas and SCRAM users", async () => {
   expect((await client.ask(DESCRIBE_USER_SCRAM_CREDENTIALS, {})).users).toEqual([]);
   const named = await client.ask(DESCRIBE_USER_SCRAM_CREDENTIALS, { users: [{ user: "me" }] });
   expect(errorsOf(named.users)).toEqual([91]);
+});
+
+test("DescribeLogDirs tells the size and the free space of the disk", async () => {
+  const { totalBytes, usableBytes } = only((await client.ask(DESCRIBE_LOG_DIRS, {})).directories);
+  expect([usableBytes > 0, totalBytes >= usableBytes]).toEqual([true, true]);
+});
+
+test("version 0 of DescribeConfigs tells which settings have their defaults", async () => {
+  const settings = [{ name: "retention.ms", value: "1000000" }];
+  await client.ask(
+    CREATE_TOPICS,
+    { topics: [{ name: "old", partitions: 1, replicas: 1, settings }] },
+    1,
+  );
+  const { resources } = await client.ask(
+    DESCRIBE_CONFIGS,
+    { resources: [{ type: 2, name: "old" }] },
+    0,
+  );
+  const changed = only(resources).settings.filter(({ isDefault }) => !isDefault);
+  expect(changed).toMatchObject(settings);
+});
+
+test("the reference of requests is up to date: `npm run docs:kafka` writes it", async () => {
+  expect(await Bun.file(REFERENCE_FILE).text()).toBe(describeRequests());
 });
 
 test("ListConfigResources lists the types that are asked for", async () => {

@@ -29,11 +29,15 @@ export function framed(bytes: Uint8Array): Buffer {
   return frame;
 }
 
+/** The newest version of a request that names topics. Later versions of Fetch take ids. */
+const newestOf = ({ key, versions }: Pick<Api, "key" | "versions">): number =>
+  key === FETCH.key ? 12 : versions[1];
+
 /** The frame of a request. */
 export function requestFrame<Request, Reply>(
   api: AnyApi<Request, Reply>,
   request: Given<Request>,
-  version = api.versions[1],
+  version = newestOf(api),
   correlationId = 1,
 ): Buffer {
   const isFlexible = version >= (api.flexibleFrom ?? Infinity);
@@ -119,7 +123,7 @@ export class KafkaClient implements Disposable {
   async ask<Request, Reply>(
     api: AnyApi<Request, Reply>,
     request: Given<Request>,
-    version = api.versions[1],
+    version = newestOf(api),
   ): Promise<Reply> {
     const id = ++this.#lastId;
     const frame = await this.exchange(requestFrame(api, request, version, id));

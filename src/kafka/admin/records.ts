@@ -1,5 +1,6 @@
 // DeleteRecords and DescribeLogDirs: where the partitions begin, and how large they are.
 
+import { statfsSync } from "node:fs";
 import { HeldTopic } from "../../serving/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
@@ -90,6 +91,20 @@ export const DELETE_RECORDS = api({
   },
 });
 
+/** The size and the free bytes of the file system that holds a directory, if it tells them. */
+function spaceOf(directory: string): { totalBytes?: number; usableBytes?: number } {
+  try {
+    const volume: ReturnType<typeof statfsSync> & { frsize?: number } = statfsSync(directory);
+    const blockBytes = volume.frsize || Number(volume.bsize);
+    return {
+      totalBytes: Number(volume.blocks) * blockBytes,
+      usableBytes: Number(volume.bavail) * blockBytes,
+    };
+  } catch {
+    return {};
+  }
+}
+
 /** Tells the bytes of the records in each partition that the token covers. */
 export const DESCRIBE_LOG_DIRS = api({
   name: "DescribeLogDirs",
@@ -125,6 +140,6 @@ export const DESCRIBE_LOG_DIRS = api({
           .filter((index) => wanted?.get(topic.name)?.has(index) ?? true)
           .map((index) => ({ index, bytes: topic.partition(index).bytes })),
       }));
-    return { directories: [{ path: DIRECTORY, topics }] };
+    return { directories: [{ path: DIRECTORY, topics, ...spaceOf(serving.config.dataDir) }] };
   },
 });

@@ -20,6 +20,7 @@ import {
   since,
   string,
   struct,
+  until,
 } from "../wire/fields.ts";
 import { atLeader } from "./at-leader.ts";
 import { nodeSettings, type Shown, shownSettings } from "./shown-settings.ts";
@@ -28,6 +29,9 @@ import { changeCheck, FORBIDDEN, REPEATED, submitAll, UNKNOWN, type Verdict } fr
 /** Kafka's numbers for what has settings, and for the ways to change one. */
 const RESOURCE = { topic: 2, broker: 4, brokerLogger: 8, group: 32 } as const;
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
+
+/** Kafka's number for the source of a value that nobody has set. */
+const FROM_DEFAULT = 5;
 
 /** Most resources that one request describes. Each takes about 2 KB of the reply. */
 const DESCRIBED_MAX = 5000;
@@ -48,11 +52,11 @@ function describe(call: Call, type: number, name: string, isCurrent: boolean): S
 export const DESCRIBE_CONFIGS = api({
   name: "DescribeConfigs",
   key: 32,
-  versions: [1, 4],
+  versions: [0, 4],
   flexibleFrom: 4,
   request: struct({
     resources: listOf({ type: int8, name: string, only: nullable(list(string)) }),
-    wantsSynonyms: bool,
+    wantsSynonyms: since(1, bool),
     wantsDocumentation: since(3, bool),
   }),
   reply: struct({
@@ -66,9 +70,10 @@ export const DESCRIBE_CONFIGS = api({
         name: string,
         value: nullable(string),
         isReadOnly: bool,
-        source: int8,
+        isDefault: until(0, bool),
+        source: since(1, int8),
         isSecret: bool,
-        synonyms: listOf({ name: string, value: nullable(string), source: int8 }),
+        synonyms: since(1, listOf({ name: string, value: nullable(string), source: int8 })),
         type: since(3, int8),
         documentation: since(3, nullable(string)),
       }),
@@ -88,7 +93,11 @@ export const DESCRIBE_CONFIGS = api({
           name,
           settings: all
             .filter((one) => wanted.size === 0 || wanted.has(one.name))
-            .map((one) => (wantsSynonyms ? one : { ...one, synonyms: [] })),
+            .map((one) => ({
+              ...one,
+              isDefault: one.source === FROM_DEFAULT,
+              ...(!wantsSynonyms && { synonyms: [] }),
+            })),
         };
       }),
     };

@@ -39,7 +39,8 @@ const dialects = new Map<string, Dialect>();
 
 /** Draws a request in one of its versions. */
 export function drawKafka(values: Values, api: Api): KafkaRequest {
-  const [from, to] = api.versions;
+  // Drawn ids name no topic, so most fetches use the versions with names.
+  const [from, to] = api.name === "Fetch" && !values.isOdd() ? [4, 12] : api.versions;
   const version = from + values.prng.below(to - from + 1);
   const dialect = dialectOf(api, version);
   values.begin(dialect.kinds);

@@ -1,0 +1,27 @@
+// Leader epochs. The epoch of every partition is the Raft term. Clients see only committed records, which no later leader
+// lacks, so the node needs no history of epochs: each ends at the partition's present end.
+
+import type { BrokerApi } from "../broker/mod.ts";
+import { FEATURE } from "../model/features.ts";
+import { AT } from "./batches/layout.ts";
+import { int32At } from "./wire/reader.ts";
+import { putInt32 } from "./wire/writer.ts";
+
+/** Stands for an epoch that is not known. */
+export const NO_EPOCH = -1;
+
+/** The present epoch. A candidate shows none: clients would wait for a leader of its term, which may never have one. */
+export function leaderEpochOf(broker: BrokerApi): number {
+  const { hasLeader, term } = broker.status();
+  return hasLeader && broker.featureLevel >= FEATURE.leaderEpochs ? term : NO_EPOCH;
+}
+
+/** Whether a client knows only an earlier leader. Terms begin at 1, so a client that sends 0 knows none. */
+export const isFenced = (broker: BrokerApi, epoch: number): boolean =>
+  epoch > 0 && epoch < leaderEpochOf(broker);
+
+/** Writes an epoch into record batches, whose checksums do not cover it. */
+export function stampEpoch(batches: Uint8Array, epoch: number): void {
+  for (let at = 0; at < batches.length; at += AT.leaderEpoch + int32At(batches, at + AT.length))
+    putInt32(batches, at + AT.leaderEpoch, epoch);
+}

@@ -18,6 +18,8 @@ export class Followers {
   readonly #reading = new Set<string>();
   /** For each follower whose place is being probed: the term and index after which it was last sent entries. */
   readonly #probed = new Map<string, string>();
+  /** For each follower that has not caught up since it was offered files: the index at which they end. */
+  readonly #copiedTo = new Map<string, number>();
   /** The commit index, and the number of turns since it has changed. */
   #news = { index: 0, turns: 0 };
 
@@ -47,21 +49,22 @@ export class Followers {
       const next = nextAppend(raft, to);
       if (next === undefined) return;
       if (next.kind === "snapshot") {
-        this.#healing.offer(to, raft.progress.get(to)?.nextIndex ?? 1, Number.POSITIVE_INFINITY);
+        this.#offer(to, raft.progress.get(to)?.nextIndex ?? 1, Number.POSITIVE_INFINITY);
         return;
       }
       const { prevIndex, lastIndex } = next;
       if (lastIndex === prevIndex) {
         const isNewsAlone = raft.progress.get(to)?.state === "replicate";
+        if (isNewsAlone) this.#copiedTo.delete(to);
         if (!isNewsAlone || this.#isNewsDue()) this.#send(to, prevIndex, undefined);
         return;
       }
       if (prevIndex >= placedIndex) return;
       const missingBytes = i === 0 ? log.segments.bytesAfter(prevIndex) : 0;
-      if (missingBytes > this.#catchUpBytes) {
-        this.#healing.offer(to, prevIndex + 1, missingBytes);
-        if (raft.progress.get(to)?.state === "snapshot") return;
-      }
+      // What is written during a copy may be too much again, so a second copy could be followed by a third, and so on.
+      const isCopied = prevIndex >= (this.#copiedTo.get(to) ?? Number.POSITIVE_INFINITY);
+      const isFar = missingBytes > this.#catchUpBytes && !isCopied;
+      if (isFar && this.#offer(to, prevIndex + 1, missingBytes)) return;
       // A follower whose entries must be read from disk gets one message at a time, which limits the load on its disk and the leader's.
       const isWaitedFor = (raft.progress.get(to)?.inflightMessages ?? 0) > 0;
       // Each heartbeat allows another probe. With entries in each, a slow link would carry nothing but copies.
@@ -97,6 +100,15 @@ export class Followers {
       return true;
     this.#consensus.wantTurn();
     return false;
+  }
+
+  /** Returns whether the follower gets files now. */
+  #offer(to: string, nextIndex: number, entryBytes: number): boolean {
+    this.#healing.offer(to, nextIndex, entryBytes);
+    const progress = this.#consensus.raft.progress.get(to);
+    if (progress?.state !== "snapshot") return false;
+    this.#copiedTo.set(to, progress.pendingSnapshot);
+    return true;
   }
 
   #probeOf(to: string, prevIndex: number): string {

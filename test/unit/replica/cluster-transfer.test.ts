@@ -304,3 +304,17 @@ test("a follower on a slow link is not sent the same entries at every heartbeat"
 
   expect(bytes).toBeLessThan(2.5 * 30 * 8000);
 });
+
+test("a follower gets as entries what was written during its copy, however much that is", () => {
+  const { cluster, leader, wiped, fill, expectWhole } = withWiped({ catchUpBytes: 1 << 16 });
+  cluster.network.throttle(wiped.id, 200_000);
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("receiving_files"));
+  fill(200);
+  expect(wiped.hasSaid("files_installed")).toBe(false);
+  const { appliedIndex } = leader.replica;
+  cluster.until(() => wiped.hasReplica && wiped.replica.appliedIndex >= appliedIndex, 300_000);
+
+  expect(said(wiped, "files_installed")).toHaveLength(1);
+  expectWhole();
+});

@@ -164,6 +164,7 @@ export class KafkaClient implements Disposable {
     { maxBytes = 1 << 20, waitMs = 0, minBytes = 1 } = {},
   ) {
     const { topics } = await this.ask(FETCH, {
+      replicaId: -1,
       waitMs,
       minBytes,
       maxBytes,

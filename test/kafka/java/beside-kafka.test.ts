@@ -120,8 +120,8 @@ function sceneOf(client: KafkaClient, name: string) {
         protocolType: "consumer",
         protocols,
       };
-      const { memberId } = await client.ask(JOIN_GROUP, request);
-      const { generation } = await client.ask(JOIN_GROUP, { ...request, memberId });
+      const { memberId } = await client.ask(JOIN_GROUP, request, 6);
+      const { generation } = await client.ask(JOIN_GROUP, { ...request, memberId }, 6);
       return { generation, memberId };
     },
     producer: (isVersionTwo: boolean) => transactor(() => client, name, { isVersionTwo }),

@@ -222,9 +222,9 @@ export class Broker {
     return this.replica.state.byId(topicId);
   }
 
-  /** Number of topics deleted since the node started. When the number changes, cached topic ids may be stale. */
-  get topicsDeleted(): number {
-    return this.replica.state.topicsDeleted;
+  /** Number of topics deleted or configured since the node started. When it changes, cached topics may be stale. */
+  get topicsChanged(): number {
+    return this.replica.state.topicsChanged;
   }
 
   topics(): Iterable<TopicView> {

@@ -35,7 +35,7 @@ export const WAITING_BROKER = {
   topic: nothing,
   topicById: nothing,
   topics: none,
-  topicsDeleted: 0,
+  topicsChanged: 0,
   partition: () => ({ startOffset: 0, nextOffset: 0, bytes: 0 }),
   writtenOffset: () => 0,
   recordCount: () => 0,

@@ -25,6 +25,9 @@ const BATCH_BYTES = 256 << 10;
 const BATCH_HEADERS = 5000;
 /** Maximum characters of a key and headers in the head of a request, which may have 16 KiB. */
 const HEAD_CHARS = 12_000;
+/** A topic with default settings takes values of this size, and event times this far ahead. */
+const DEFAULT_VALUE_BYTES = 1 << 20;
+const DEFAULT_AHEAD_MS = 3_600_000;
 const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
 /** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
@@ -158,6 +161,8 @@ class Target {
   #batch: NextRecord[] = [];
   #batchBytes = 0;
   #batchHeaders = 0;
+  /** The limits that are lifted until the restore ends, each with the value that resets it. */
+  readonly #lifted: Record<string, null> = {};
 
   constructor(connection: Connection, url: URL, topic: string) {
     this.#url = url;
@@ -181,9 +186,17 @@ class Target {
   }
 
   /** Gives the topic its settings. That comes last, because they may refuse records that were stored before they were set. */
-  async configure(settings: Readonly<Record<string, string>>): Promise<void> {
+  async configure(own: Readonly<Record<string, string>>): Promise<void> {
+    const settings = { ...this.#lifted, ...own };
     if (Object.keys(settings).length > 0)
       await this.#ask(`/broker/topics/${this.#topic}/settings`, { settings });
+  }
+
+  /** Lifts a limit of the target that a record of the backup exceeds. */
+  async #lift(name: string, value: string): Promise<void> {
+    if (name in this.#lifted) return;
+    this.#lifted[name] = null;
+    await this.#ask(`/broker/topics/${this.#topic}/settings`, { settings: { [name]: value } });
   }
 
   /** Checks that the target topic's existing records come from this backup, by comparing the last record of each partition. */
@@ -211,6 +224,10 @@ class Target {
     const partition = this.#partitions[record.partition];
     assert(partition !== undefined, "A topic must have the partitions that it was made with");
     partition.take(record.offset);
+    if (record.value.length > DEFAULT_VALUE_BYTES)
+      await this.#lift("max.message.bytes", "2147483647");
+    if (record.eventTimeMs > Date.now() + DEFAULT_AHEAD_MS)
+      await this.#lift("message.timestamp.after.max.ms", `${Number.MAX_SAFE_INTEGER}`);
     if (partition.taken <= partition.found) return;
     const next = { ...record, nextOffset: partition.taken - 1 };
     const headerBytes =

@@ -54,7 +54,7 @@ export const ConfigSchema = v.object({
     "The same as RF_HTTP_PORT, which overrides it. Many hosting platforms set PORT for the programs they run.",
   ),
   RF_KAFKA_ADDR: optionalAddress(
-    "The address to listen on for Kafka clients. Without it, the node does not speak Kafka's protocol. The default host is that of RF_HTTP_ADDR, and the default port is 9092. With RF_TLS_CERT, clients must use TLS. A request may have RF_BODY_BYTES_MAX, also after decompression, and 100,000 list items; before authentication 16 KiB, within 10 s. A record's key, headers and value together may have RF_RECORD_BYTES_MAX. Kafka clients get half of the node's connections, and input that waits for its turn may take half of RF_INFLIGHT_BYTES in addition.",
+    "The address to listen on for Kafka clients. Without it, the node does not speak Kafka's protocol. The default host is that of RF_HTTP_ADDR, and the default port is 9092. With RF_TLS_CERT, clients must use TLS. A Produce request may have 100 MiB if it fits RF_INFLIGHT_BYTES, and any other request RF_BODY_BYTES_MAX; each may have 100,000 list items. Before authentication the limit is 16 KiB, within 10 s. Kafka clients get half of the node's connections, and input that waits for its turn may take half of RF_INFLIGHT_BYTES in addition.",
     "--kafka",
   ),
   RF_KAFKA_ADVERTISE: optionalAddress(
@@ -141,7 +141,7 @@ export const ConfigSchema = v.object({
     undefined,
     MIB,
     64 * 1024 * MIB,
-    "Memory in bytes for the request bodies in flight. Beyond it, the node refuses requests with `overloaded` before it reads their body. Replies that clients have not read yet may take as much again. Default: 1/16 of the memory of the machine or container, at most 256 MiB and at least RF_BODY_BYTES_MAX.",
+    "Memory in bytes for the request bodies in flight. Beyond it, the node refuses requests with `overloaded` before it reads their body. Kafka's requests wait instead, and one that is larger than this limit closes its connection. Replies that clients have not read yet may take as much again. Default: 1/16 of the memory of the machine or container, at most 256 MiB and at least RF_BODY_BYTES_MAX.",
   ),
   RF_QUERY_PROCESSES: wholeNumber(
     4,
@@ -159,9 +159,14 @@ export const ConfigSchema = v.object({
     16 * MIB,
     1024,
     256 * MIB,
-    "Largest request body in bytes. One write can store less than 64 MiB, even if this limit is higher.",
+    "Largest request body in bytes. One write can store less than 64 MiB, even if this limit is higher. It also limits each Kafka batch, before and after decompression. If it is set, it replaces the 100 MiB of a Kafka Produce request.",
   ),
-  RF_RECORD_BYTES_MAX: size(MIB, 1, 64 * MIB, "Largest value of a record in bytes."),
+  RF_RECORD_BYTES_MAX: size(
+    MIB,
+    1,
+    64 * MIB,
+    "Largest value of a record or key in bytes. If it is not set, a topic's `max.message.bytes` can allow larger records, and Kafka's records are limited only by their batch. If it is set, it caps all topics, and counts the key and headers of Kafka's records too.",
+  ),
   RF_IDEMPOTENCY_TTL_MS: duration(
     86_400_000,
     1000,

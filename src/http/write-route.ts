@@ -32,6 +32,8 @@ export interface WriteCall {
 /** The route-specific part of handling a write request. */
 export interface WriteHandler {
   readonly bodyBytesMax: number;
+  /** The limit in its place, if that depends on the path. */
+  bodyBytesMaxOf?(params: Params): number;
   /** The name for the request body in the error message that says that the body is too large. */
   readonly bodyName: string;
   /** Set if the body is a text file, which is decompressed also without `Content-Encoding`. */
@@ -65,7 +67,8 @@ class Writes {
 
   serve(request: Request, params: Params): Response | Promise<Response> {
     const { admission, authority, broker, waiters } = this.#services;
-    const { bodyBytesMax, bodyName } = this.#handler;
+    const { bodyName } = this.#handler;
+    const bodyBytesMax = this.#bodyBytesMax(params);
     const startedNs = this.#stats.begin();
     const headers = request.headers;
     const grant = authority.grant(headers.get("authorization"));
@@ -115,6 +118,10 @@ class Writes {
     return refusal.code === "overloaded" ? reply : afterBody(this.#services.alarms, request, reply);
   }
 
+  #bodyBytesMax(params: Params): number {
+    return this.#handler.bodyBytesMaxOf?.(params) ?? this.#handler.bodyBytesMax;
+  }
+
   #readUndeclared(
     slot: number,
     request: Request,
@@ -123,7 +130,7 @@ class Writes {
     packing: Packing | undefined,
   ): void {
     const { admission, waiters } = this.#services;
-    readPieces(request, admission, this.#handler.bodyBytesMax, packing).then(
+    readPieces(request, admission, this.#bodyBytesMax(params), packing).then(
       (held) => {
         if (!held.ok) {
           waiters.refuse(slot, held.error);

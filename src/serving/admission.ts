@@ -1,5 +1,6 @@
-// Limits the memory for request bodies in flight.
+// Limits the size of request bodies, and the memory for those in flight.
 
+import type { Config } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import type { Refusal } from "../model/errors.ts";
 import { refuse } from "../model/errors.ts";
@@ -58,3 +59,16 @@ export const tooLarge = (what: string, gotBytes: number, bytesMax: number): Refu
     max_bytes: bytesMax,
     got_bytes: gotBytes,
   });
+
+/** What of a topic limits the size of its records. */
+export interface SizedTopic {
+  readonly id: number;
+  readonly settings?: { readonly batchBytesMax: number };
+}
+
+/** Most bytes of a value that HTTP writes to a topic: the node's limit, unless `max.message.bytes` raises it. */
+export function valueBytesMaxOf(config: Config, topic: SizedTopic | undefined): number {
+  const own = topic?.settings?.batchBytesMax ?? Infinity;
+  if (own === Infinity || own <= config.recordBytesMax) return config.recordBytesMax;
+  return Math.min(own, config.messageBytesMax);
+}

@@ -1,7 +1,7 @@
 // What every listener of a node needs, whatever its protocol: access, budgets of memory and time, the completion of writes, and
 // the rules of fetching, leasing and creating topics. It calls the broker, and knows no protocol. `program` creates it.
 
-export { Admission, tooLarge } from "./admission.ts";
+export { Admission, type SizedTopic, tooLarge, valueBytesMaxOf } from "./admission.ts";
 export { Alarms } from "./alarms.ts";
 export {
   Authority,

@@ -55,8 +55,8 @@ export class TopicsState {
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
   topicIdMax = 0;
-  /** Number of topic deletions that were applied to this in-memory state. */
-  topicsDeleted = 0;
+  /** Number of topic deletions and changes of settings that were applied to this in-memory state. */
+  topicsChanged = 0;
   /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
   featureLevel = 0;
   idempotencyTtlMs = 0;
@@ -370,6 +370,7 @@ export class TopicsState {
     if (command.table !== KEYED_TABLE.topicConfigured) return undefined;
     topic.settingsText = command.kind === "keyedSet" ? decodeText(command.value) : "";
     topic.settings = parseSettings(topic.settingsText);
+    this.topicsChanged += 1;
     return topic;
   }
 
@@ -407,7 +408,7 @@ export class TopicsState {
     if (topic === undefined) return undefined;
     this.#byId.delete(topicId);
     this.#byName.delete(topic.name);
-    this.topicsDeleted += 1;
+    this.topicsChanged += 1;
     this.#partitionCount -= topic.partitions;
     this.groups.forget(topicId);
     this.queues.forgetTopic(topicId);

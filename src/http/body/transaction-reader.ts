@@ -50,6 +50,7 @@ export function* readTransaction(
   saved: Uint8Array,
   recordBytesMax: number,
   warnings?: string[],
+  stringBytesMax = recordBytesMax,
 ): Generator<undefined, TransactionRead> {
   const utf8 = bodyAsUtf8(saved);
   if (!utf8.ok) return utf8;
@@ -70,7 +71,8 @@ export function* readTransaction(
       stepBytes = 0;
       yield;
     }
-    const refusal = valueRefusal(cut, recordBytesMax);
+    // A long string parses fast, and its topic may allow it.
+    const refusal = valueRefusal(cut, bytes[cut.start] === 0x22 ? stringBytesMax : recordBytesMax);
     if (refusal !== undefined)
       return fail({ ...refusal, fields: { failed: { [name]: at }, ...refusal.fields } });
     const read = parseBody(bytes.subarray(cut.start, cut.end), parseValue);

@@ -9,6 +9,7 @@ import {
   type Grant,
   type TopicTraffic,
   topicRefusal,
+  valueBytesMaxOf,
   whyNotCreated,
   writableTopic,
 } from "../../serving/mod.ts";
@@ -106,7 +107,7 @@ class BatchHandler implements WriteHandler {
       topicId: topic.id,
       records: read.value.records,
       source: body,
-      valueBytesMax: config.recordBytesMax,
+      valueBytesMax: valueBytesMaxOf(config, topic),
       idempotencyKey: key.value,
       ack: ackOf(query.ack, query.timeoutMs),
     };

@@ -10,6 +10,7 @@ import {
   type Grant,
   tooLarge,
   topicRefusal,
+  valueBytesMaxOf,
   whyNotCreated,
   writableTopic,
 } from "../../serving/mod.ts";
@@ -110,6 +111,11 @@ class ProduceHandler implements WriteHandler {
     this.bodyName = isBatch ? "Request body" : "Record";
   }
 
+  bodyBytesMaxOf({ topic = "" }: Params): number {
+    const { broker, config } = this.#services;
+    return this.#isBatch ? this.bodyBytesMax : valueBytesMaxOf(config, broker.topic(topic));
+  }
+
   refusalOf(grant: Grant | undefined, { topic = "" }: Params): Refusal | undefined {
     return topicRefusal(grant, topic);
   }
@@ -151,7 +157,7 @@ class ProduceHandler implements WriteHandler {
     produce.ranges = undefined;
     produce.count = 1;
     if (this.#isBatch) {
-      const lines = this.#linesOf(body, request);
+      const lines = this.#linesOf(body, request, valueBytesMaxOf(config, topic));
       if (!lines.ok) return lines.error;
       produce.body = lines.value.body;
       produce.ranges = lines.value.ranges;
@@ -167,14 +173,18 @@ class ProduceHandler implements WriteHandler {
   }
 
   /** Finds the records of a batch. That changes `bytes`. */
-  #linesOf(bytes: Uint8Array, { headers }: Request): Result<Lines & { body: Uint8Array }, Refusal> {
+  #linesOf(
+    bytes: Uint8Array,
+    { headers }: Request,
+    bytesMax = this.#services.config.recordBytesMax,
+  ): Result<Lines & { body: Uint8Array }, Refusal> {
     const clean = cleanLines(bytes, headers);
     if (!clean.ok) return clean;
     const { body, warnings } = clean.value;
     if (body.length > this.bodyBytesMax)
       return fail(tooLarge("Request body as lines of UTF-8", body.length, this.bodyBytesMax));
     this.#query.warn(warnings);
-    const lines = splitLines(body, this.#services.config.recordBytesMax, this.#query.isBase64);
+    const lines = splitLines(body, bytesMax, this.#query.isBase64);
     return lines.ok ? succeed({ ...lines.value, body }) : lines;
   }
 

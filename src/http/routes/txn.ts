@@ -16,7 +16,7 @@ import type {
   TransactionOutcome,
   TransactionRecord,
 } from "../../model/transaction.ts";
-import { type Grant, namespaceRefusal, topicRefusal } from "../../serving/mod.ts";
+import { type Grant, namespaceRefusal, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { isLabel, isName, NAME_RULE } from "../../topics/mod.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
@@ -99,7 +99,7 @@ class Transactor implements WriteHandler {
       { idempotency_key: named.value && decodeText(named.value), ...read.value },
       ackOf(ack, timeoutMs),
       grant,
-      query.value.wide_headers === true ? config.recordBytesMax : 0,
+      query.value.wide_headers === true ? config.messageBytesMax : 0,
     );
     if (!made.ok) return made.error;
     const transaction = made.value;
@@ -137,21 +137,26 @@ class Transactor implements WriteHandler {
     if (begun !== undefined && "ok" in begun) return begun;
     const warnings = warningsFor(request);
     if (!warnings.ok) return warnings;
-    const { recordBytesMax } = this.#services.config;
-    const reader = begun ?? readTransaction(body, recordBytesMax, warnings.value);
+    const { recordBytesMax, messageBytesMax } = this.#services.config;
+    const reader = begun ?? readTransaction(body, recordBytesMax, warnings.value, messageBytesMax);
     const { value: read } = reader.next();
     if (begun !== undefined || read === undefined) this.#large.set(request, read ?? reader);
     return read;
   }
 
   #tooLarge({ produce, kv }: Transaction): Refusal | undefined {
-    const bytesMax = this.#services.config.recordBytesMax;
-    for (const [part, values] of [
-      ["produce", produce],
-      ["kv", kv],
+    const { broker, config } = this.#services;
+    for (const [part, values, maxima] of [
+      [
+        "produce",
+        produce,
+        produce.map(({ topic }) => valueBytesMaxOf(config, broker.topic(topic))),
+      ],
+      ["kv", kv, kv.map(() => config.recordBytesMax)],
     ] as const) {
-      const at = values.findIndex(({ value }) => (value?.length ?? 0) > bytesMax);
-      if (at < 0) continue;
+      const at = values.findIndex(({ value }, i) => (value?.length ?? 0) > (maxima[i] ?? 0));
+      const bytesMax = maxima[at];
+      if (bytesMax === undefined) continue;
       const gotBytes = values[at]?.value?.length ?? 0;
       return refuse("payload_too_large", `Value has ${gotBytes} bytes: the limit is ${bytesMax}`, {
         failed: { [part]: at },

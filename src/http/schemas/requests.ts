@@ -101,7 +101,7 @@ export const ProduceQuerySchema = v.object({
     "Time, in milliseconds since 1970, before which work queues do not hand out the record.",
   ),
   event_time_ms: timeInQuery(
-    "Time, in milliseconds since 1970, at which the event happened. At most an hour in the future.",
+    "Time, in milliseconds since 1970, at which the event happened. At most an hour in the future, unless the topic has other bounds.",
   ),
   tombstone: flag("`1`: the value of the record is null. The body must be empty."),
   headers: bytes(

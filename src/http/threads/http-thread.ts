@@ -301,7 +301,7 @@ export class HttpThread {
         this.#requests.freeWindow(first);
         return;
       case TO_HTTP.topic:
-        this.#broker.learn(text(from + byteCount), first, second);
+        this.#broker.learn(text(from + byteCount), first, second, third);
         return;
       default:
         this.#logger.error("unknown_frame", { kind });

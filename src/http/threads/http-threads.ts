@@ -14,7 +14,7 @@ export class HttpThreads {
   readonly #config: Config;
   readonly #shared = new SharedNumbers();
   #threads: readonly ThreadLink[] = [];
-  #topics = { broker: {} as unknown, deleted: 0 };
+  #topics = { broker: {} as unknown, changed: 0 };
   #services: HttpServices | undefined;
   #port = 0;
   /** The tokens that the threads accept. */
@@ -54,9 +54,9 @@ export class HttpThreads {
     const { broker, authority } = services;
     this.#showTokens(authority);
     this.#shared.isWritable = broker.writeGate() === undefined;
-    const { topicsDeleted } = broker;
-    if (this.#topics.broker === broker && this.#topics.deleted === topicsDeleted) return;
-    this.#topics = { broker, deleted: topicsDeleted };
+    const { topicsChanged } = broker;
+    if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
+    this.#topics = { broker, changed: topicsChanged };
     this.#shared.topicsState += 1;
   }
 

@@ -8,12 +8,13 @@ import type { QueueWriter } from "../../lib/shared-queue.ts";
 import { refuse } from "../../model/errors.ts";
 import type { KvWrite } from "../../model/kv.ts";
 import type { ProduceRequest } from "../../model/produce.ts";
+import type { SizedTopic } from "../../serving/mod.ts";
 import type { WriteBroker } from "../services.ts";
 import { type SharedNumbers, TO_LOG, writeKeyWrite, writeProduce } from "./frames.ts";
 
 /** A topic in an HTTP thread's cache, with the `topicsState` version for which the topic's id is valid. */
 interface KnownTopic {
-  readonly view: TopicView;
+  readonly view: TopicView & SizedTopic;
   readonly state: number;
 }
 
@@ -49,7 +50,7 @@ export class RemoteBroker implements WriteBroker {
     this.#send();
   }
 
-  learn(name: string, id: number, state: number): void {
+  learn(name: string, id: number, state: number, batchBytesMax = Infinity): void {
     // Bound the cache of topic ids, so that creating and deleting topics endlessly cannot fill the memory.
     if (this.#topics.size >= limits.TOPICS_MAX) this.#topics.clear();
     const view = {
@@ -58,6 +59,7 @@ export class RemoteBroker implements WriteBroker {
       partitions: PARTITIONS_UNKNOWN,
       mode: "sealed",
       createdMs: 0,
+      settings: { batchBytesMax },
     } as const;
     this.#topics.set(name, { view, state });
   }

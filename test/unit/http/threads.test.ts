@@ -174,7 +174,7 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
     logger: silentLogger,
     completions: new Completions(),
     authority: new Authority([]),
-    broker: { writeGate: () => undefined, topicsDeleted: 0 },
+    broker: { writeGate: () => undefined, topicsChanged: 0 },
   } as unknown as HttpServices;
   const answer = (): Response => new Response();
 

@@ -1,6 +1,6 @@
 // `npm test`: builds the binary, checks the code, and runs the quick tests, several files in parallel. Prints failures in
-// full, and at the end what skipped tests need. `--all` adds the slow tests, `--rest` runs only those, and `--threads` the
-// contract with HTTP threads (`tiers.ts`). Other arguments are options of `bun test`.
+// full, and at the end what skipped tests need. `--all` adds the slow tests, `--rest` runs only those, `--threads` the
+// contract with HTTP threads, and `--java` the programs in Java (`tiers.ts`). Other arguments are options of `bun test`.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +24,8 @@ async function step(name: string, command: readonly string[]): Promise<boolean> 
 const script = (name: string): string[] => [process.execPath, "run", "--silent", name];
 
 /** Runs test files. Returns whether all passed. */
-async function runTests(files: readonly string[], options: readonly string[]): Promise<boolean> {
+async function runTests(tier: Tier, options: readonly string[]): Promise<boolean> {
+  const files = filesOf(tier);
   const { path, clean } = temporaryDirectory();
   const missing = join(path, "missing");
   writeFileSync(missing, "");
@@ -33,7 +34,7 @@ async function runTests(files: readonly string[], options: readonly string[]): P
     [
       ...[process.execPath, "test", "--only-failures", "--timeout", "300000"],
       // Test files share the modules of their worker process, so that each module is loaded and compiled once.
-      ...["--parallel=4", "--no-isolate", "--timings=test/timings.json"],
+      ...[`--parallel=${tier === "java" ? 1 : 4}`, "--no-isolate", "--timings=test/timings.json"],
       ...options,
       ...files.map((file) => `./${file}`),
     ],
@@ -51,7 +52,7 @@ async function runTests(files: readonly string[], options: readonly string[]): P
 
 process.chdir(join(import.meta.dir, ".."));
 const given = process.argv.slice(2);
-const TIERS = ["rest", "threads", "all"] as const;
+const TIERS = ["rest", "threads", "java", "all"] as const;
 const tier: Tier = TIERS.find((name) => given.includes(`--${name}`)) ?? "quick";
 if (tier === "threads") process.env["RF_HTTP_THREADS"] ??= "2";
 const options = given.filter((word) => !TIERS.some((name) => word === `--${name}`));
@@ -59,7 +60,7 @@ const startMs = performance.now();
 
 const [isBuilt, ...checks] = await Promise.all([
   step("build", [process.execPath, "build.ts"]),
-  ...(tier === "rest" || tier === "threads"
+  ...(tier !== "quick" && tier !== "all"
     ? []
     : [
         step("lint", script("format")),
@@ -67,6 +68,6 @@ const [isBuilt, ...checks] = await Promise.all([
         step("unused code", script("knip")),
       ]),
 ]);
-const isPassed = isBuilt && (await runTests(filesOf(tier), options)) && checks.every(Boolean);
+const isPassed = isBuilt && (await runTests(tier, options)) && checks.every(Boolean);
 console.log(`${isPassed ? "Passed" : "FAILED"} in ${secondsSince(startMs)}`);
 process.exit(isPassed ? 0 : 1);

@@ -36,13 +36,17 @@ const isQuick = (file: string): boolean => !matches(SLOW, file) || matches(QUICK
 const usesPrograms = (file: string): boolean =>
   /\bhas(Tools|Minio)\(/.test(readFileSync(file, "utf8"));
 
+/** Programs in Java take a processor each while they start, so these files run one at a time. */
+const usesJava = (file: string): boolean => /\bhasJava\(/.test(readFileSync(file, "utf8"));
+
 /** `rest`: what a run of `quick` on a machine with only Node and npm has left out. */
-export type Tier = "quick" | "rest" | "threads" | "all";
+export type Tier = "quick" | "rest" | "threads" | "java" | "all";
 
 /** The test files of a tier, relative to the project's root, which must be the working directory. */
 export function filesOf(tier: Tier): string[] {
-  const all = [...new Bun.Glob("test/**/*.test.ts").scanSync()].sort();
-  if (tier === "all") return all;
+  const files = [...new Bun.Glob("test/**/*.test.ts").scanSync()].sort();
+  const all = files.filter((file) => usesJava(file) === (tier === "java"));
+  if (tier === "all" || tier === "java") return all;
   if (tier === "threads") return all.filter((file) => matches(THREADS, file));
   return all.filter((file) =>
     tier === "quick" ? isQuick(file) : !isQuick(file) || usesPrograms(file),

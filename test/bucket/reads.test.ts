@@ -264,6 +264,10 @@ describe.skipIf(!hasMinio())("records in packs", () => {
         const coldFetch = stuck.fetch("t", 0, 1500);
         const coldTail = send(leader, "/broker/tail/t/0?offset=1500").then((reply) => reply.text());
 
+        const topics = [{ name: "t", partitions: [{ index: 0, timeMs: -4 }] }];
+        const local = only(only((await kafka.ask(LIST_OFFSETS, { topics })).topics).partitions);
+        expect(local.offset).toBe(COUNT);
+
         // This page waits for partition 0 only until partition 1 has a record.
         const mixed = ask(leader, "/broker/consume/t/g");
         expect((await kafka.produce("t", 1, [{ value: "hot" }])).error).toBe(CODE.none);

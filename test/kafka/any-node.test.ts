@@ -11,7 +11,12 @@ import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka
 import { CODE } from "../../src/kafka/codes.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
-import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
+import {
+  type Cluster,
+  type ClusterNode,
+  makeCluster,
+  startCluster,
+} from "../support/process/cluster.ts";
 
 setDefaultTimeout(180_000);
 const [WRITER, NARROW] = ["the-token-of-writers", "the-token-of-some"];
@@ -97,4 +102,18 @@ test("a request outlasts its leader, and times out without a majority", async ()
   await third?.kill("SIGKILL");
   const { topics } = await client.ask(CREATE_TOPICS, { ...creation("never"), timeoutMs: 300 });
   expect(errorsOf(topics)).toEqual([CODE.requestTimedOut]);
+});
+
+test("below feature level 4, a follower sends its client to the leader", async () => {
+  await using older = await makeCluster({});
+  for (const node of older.nodes) node.start({ ...KAFKA_ENV, RF_FEATURE_LEVEL_MAX: "3" });
+  await older.ready();
+  const errorAt = (node: ClusterNode) =>
+    older.until("the node answers", async () => {
+      using client = await KafkaClient.connect(await kafkaPort(node));
+      const reply = await client.ask(CREATE_TOPICS, creation("t")).catch(() => undefined);
+      return reply && errorsOf(reply.topics);
+    });
+  expect(await errorAt(await older.follower())).toEqual([CODE.notController]);
+  expect(await errorAt(await older.leader())).toEqual([CODE.none]);
 });

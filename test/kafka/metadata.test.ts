@@ -35,6 +35,8 @@ test.each(["paused", "killed"])("a %s node is offline until it is back", async (
   if (fault === "paused") gone.pause();
   else await gone.kill("SIGKILL");
   await untilAllShow("2,2,3,2,1");
+  const all = (await clients[0]?.ask(DESCRIBE_CLUSTER, { wantsFenced: true }))?.brokers;
+  expect(all?.map(({ isFenced }) => isFenced).sort()).toEqual([false, false, true]);
 
   if (fault === "paused") gone.resume();
   else await gone.start();

@@ -143,10 +143,10 @@ const inTopic = (partition: object) => ({
   topics: [{ name: "t", partitions: [{ index: 0, ...partition }] }],
 });
 
-const kafkaFetch = (offset: number): Ask =>
+const kafkaFetch = (offset: number, minBytes = 1): Ask =>
   kafka(
     FETCH,
-    { sessionId: 0, waitMs: 50, minBytes: 1, maxBytes: 999, ...inTopic({ offset, maxBytes: 999 }) },
+    { sessionId: 0, waitMs: 50, minBytes, maxBytes: 999, ...inTopic({ offset, maxBytes: 999 }) },
     ({ records = new Uint8Array(0) }) =>
       decodeBatches(records).length === 0 ? "" : valuesIn(Buffer.from(records).toString()),
   );
@@ -229,6 +229,7 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     "timeout",
   ],
   ["Fetch", ["turn", "disk"], kafkaFetch(0), ...KAFKA_REFUSED, OLD],
+  ["a Fetch that counts bytes", ["turn", "disk"], kafkaFetch(0, 500), ...KAFKA_REFUSED, OLD],
   ["a waiting Fetch", ["poll"], kafkaFetch(2), ...KAFKA_REFUSED, ""],
   [
     "ListOffsets",

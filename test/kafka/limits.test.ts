@@ -239,6 +239,9 @@ test("a dry run and DescribeConfigs tell where each value comes from", async () 
     { ...setting, source: 1 },
     { name: "log.cleanup.policy", value: "delete", source: 5 },
   ]);
+  const unset = [{ type: 2, name: "told", only: ["segment.ms"] }];
+  const bare = await client.ask(DESCRIBE_CONFIGS, { resources: unset, wantsSynonyms: true });
+  expect(only(only(bare.resources).settings)).toMatchObject({ value: "604800000", synonyms: [] });
   expect(await shown("0", client, 4)).toMatchObject({
     "min.insync.replicas": "1",
     "message.max.bytes": `${16 * MIB}`,

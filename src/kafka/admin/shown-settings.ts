@@ -24,6 +24,8 @@ const NODE_NAMES: ReadonlyMap<string, string> = new Map([
   ["segment.jitter.ms", "log.roll.jitter.ms"],
   ["segment.ms", "log.roll.ms"],
 ]);
+/** Kafka's brokers have no default under these names, so it is no synonym. */
+const WITHOUT_DEFAULT = /^log\.(?:roll|roll\.jitter|retention|flush\.interval)\.ms$/;
 const SAME_NAME = /^(?:compression|errors|follower|leader|max|min|remote|unclean)\./;
 const nodeNameOf = (name: string): string =>
   NODE_NAMES.get(name) ?? (SAME_NAME.test(name) ? name : `log.${name}`);
@@ -63,6 +65,7 @@ export function shownWith({ broker, serving }: Call, own: NamedSettings): Shown[
       synonyms.unshift({ name: nodeName, value: forAll, source: SOURCE.cluster });
     if (given !== undefined) synonyms.unshift({ name, value: given, source: SOURCE.topic });
     const { value, source } = synonyms[0] as Value;
+    if (WITHOUT_DEFAULT.test(nodeName)) synonyms.pop();
     const isCapped = isSize && Number(value) > messageBytesMax;
     return { name, value: isCapped ? otherwise : value, source, type: TYPE[type], synonyms };
   });

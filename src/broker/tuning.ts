@@ -86,6 +86,17 @@ export interface BrokerTuning {
   readonly sessionScanMs: number;
   /** Milliseconds for which the first rebalance of a group waits after each new member, so that one rebalance serves them all. */
   readonly firstRebalanceMs: number;
+  /** Milliseconds between the heartbeats of a member of the consumer protocol: usually, and until it has reached its target. */
+  readonly consumerBeatMs: number;
+  readonly consumerHurriedBeatMs: number;
+  /** Such a group pauses for a millisecond per this many subscriptions and partitions before it computes targets again. */
+  readonly assignedItemsPerMs: number;
+  /** Maximum number of passes in which the uniform assignor evens out members with different subscriptions. */
+  readonly assignRoundsMax: number;
+  /** Maximum characters of a subscription's pattern with its repetitions written out. */
+  readonly patternSizeMax: number;
+  /** The work after which a heartbeat stops testing topics: instructions of the pattern times characters of names. */
+  readonly patternStepsMax: number;
   /** Milliseconds for which a group is remembered after its last member, and the most such groups. */
   readonly emptyGroupMs: number;
   readonly emptyGroupsMax: number;
@@ -214,6 +225,12 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   memberSessionMsMax: 1_800_000,
   sessionScanMs: 50,
   firstRebalanceMs: 3000,
+  consumerBeatMs: 3000,
+  consumerHurriedBeatMs: 250,
+  assignedItemsPerMs: 100,
+  assignRoundsMax: 10,
+  patternSizeMax: 2000,
+  patternStepsMax: 250_000,
   emptyGroupMs: 600_000,
   emptyGroupsMax: 10_000,
   emptyGroupsPerScan: 16,

@@ -87,6 +87,8 @@ export const WAITING_BROKER = {
   },
   kafkaGroups: {
     join: uncoordinated,
+    beat: uncoordinated,
+    readError: () => NOT_COORDINATOR,
     sync: uncoordinated,
     heartbeat: () => NOT_COORDINATOR,
     leave: () => NOT_COORDINATOR,
@@ -97,7 +99,7 @@ export const WAITING_BROKER = {
     positions: none,
     delete: uncoordinated,
     deletePositions: uncoordinated,
-    counts: () => ({ groups: 0, members: 0, bytes: 0, rebalances: 0 }),
+    counts: () => ({ groups: 0, members: 0, consumers: 0, bytes: 0, rebalances: 0 }),
   },
   kafkaTransactions: {
     init: uncoordinated,

@@ -20,6 +20,8 @@ export interface KafkaConfig {
   readonly partitions: number;
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
+  /** The session of a member of the consumer protocol. */
+  readonly consumerSessionMs: number;
   /** Most bytes of a Produce request. */
   readonly produceBytesMax: number;
 }
@@ -50,6 +52,7 @@ export function kafkaOf(
     advertisedHost: advertised?.host ?? (isWildcard(host) ? anyHost() : host),
     advertisedPort: advertised?.port,
     partitions: settings.RF_KAFKA_PARTITIONS,
+    consumerSessionMs: settings.RF_KAFKA_CONSUMER_SESSION_MS,
     transactionMsMax: settings.RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS,
     produceBytesMax:
       "RF_BODY_BYTES_MAX" in node.values ? settings.RF_BODY_BYTES_MAX : PRODUCE_BYTES_DEFAULT,

@@ -271,6 +271,8 @@ assert(
 export const SESSION_MS_MIN = 100;
 export const SESSION_MS_MAX = 3_600_000;
 export const SESSION_MS_DEFAULT = 30_000;
+/** The default session of a member of Kafka's consumer protocol, as in Kafka. */
+export const CONSUMER_SESSION_MS_DEFAULT = 45_000;
 
 /** Bytes that Kafka's clients have sent and that may wait for their turn, besides the requests in flight. */
 export const kafkaInputBytes = (inflightBytesMax: number): number =>

@@ -25,6 +25,7 @@ import {
   wholeNumber,
 } from "./fields.ts";
 import {
+  CONSUMER_SESSION_MS_DEFAULT,
   HTTP_THREADS_MAX,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -65,6 +66,12 @@ export const ConfigSchema = v.object({
     1,
     PARTITIONS_PER_TOPIC_MAX,
     "Partitions of a topic that a Kafka client creates without naming a number, for example by producing to it.",
+  ),
+  RF_KAFKA_CONSUMER_SESSION_MS: duration(
+    CONSUMER_SESSION_MS_DEFAULT,
+    1000,
+    1_800_000,
+    "The time without a heartbeat after which a Kafka consumer with `group.protocol=consumer` loses its partitions, like Kafka's `group.consumer.session.timeout.ms`. A static member has that long to restart. The leader's value counts.",
   ),
   RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS: duration(
     900_000,

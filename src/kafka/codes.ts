@@ -72,6 +72,11 @@ export const CODE = {
   resourceNotFound: 91,
   unknownTopicId: 100,
   transactionalIdNotFound: 105,
+  fencedMemberEpoch: 110,
+  unreleasedInstanceId: 111,
+  unsupportedAssignor: 112,
+  staleMemberEpoch: 113,
+  invalidRegularExpression: 128,
 } as const;
 
 /** Stands for the error with which a client looks for the leader again, which depends on the kind of request. */

@@ -13,7 +13,10 @@ import { putInt32, type WireWriter } from "./wire/writer.ts";
 type AnyApi = Api<unknown, unknown, ConnectionCall>;
 
 /** Kafka's features, and the feature level of the log from which clients may use each. */
-const FEATURES = [{ name: "transaction.version", version: 2, level: FEATURE.loggedTransactions }];
+const FEATURES = [
+  { name: "transaction.version", version: 2, level: FEATURE.loggedTransactions },
+  { name: "group.version", version: 1, level: FEATURE.storedGroups },
+];
 
 const offered = (): { key: number; from: number; to: number }[] =>
   ALL_APIS.map(({ key, versions: [from, to] }) => ({ key, from, to }));

@@ -217,6 +217,11 @@ const groupMetrics = ({ node }: MetricsSources) => [
     "Members of groups that use Kafka's protocol.",
     () => node().groupCounts().kafka.members,
   ),
+  gauge(
+    "ayder_kafka_consumer_protocol_members",
+    "Members of Kafka groups that use group.protocol=consumer.",
+    () => node().groupCounts().kafka.consumers,
+  ),
   counter(
     "ayder_kafka_rebalances_total",
     "Completed rebalances of Kafka groups.",

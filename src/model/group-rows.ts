@@ -8,7 +8,7 @@ import { ByteWriter, decodeText, encodeText, viewOf } from "../lib/bytes.ts";
 import { KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
 
 /** The protocols of groups. Each has its own encoding of states. The numbers are part of the file format. */
-export const GROUP_KIND = { classic: 1, http: 2 } as const;
+export const GROUP_KIND = { classic: 1, http: 2, consumer: 3 } as const;
 
 /** The rows of a group. An assignment has its own, because it changes at other times than its member. */
 export const GROUP_PART = { head: 0, member: 1, assignment: 2 } as const;

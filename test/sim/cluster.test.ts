@@ -44,6 +44,8 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   kafka_members_forgotten: 91,
   http_members_forgotten: 91,
   assignment_before_commit: 91,
+  epoch_raised_by_leader: 9,
+  epoch_without_revocation: 2,
   block_per_key: 107,
   members_hold_nothing: 59,
   deletion_credited_again: 19,

@@ -6,6 +6,7 @@
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
+//   --epochs               with --cluster: every seed has a group of Kafka's consumer protocol
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
 //   --bucket               with --cluster: every seed has a bucket
 //   --compact              with --cluster: every seed has a compacted topic
@@ -33,6 +34,7 @@ const { values } = parseArgs({
     usage: { type: "boolean", default: false },
     plain: { type: "boolean", default: false },
     txn: { type: "boolean", default: false },
+    epochs: { type: "boolean" },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
     bucket: { type: "boolean", default: false },
@@ -94,6 +96,7 @@ function clusterRun(name: string | undefined): Run {
     hasQueues: !values.noqueues,
     hasProducers: !values.noproducers,
     hasTransactions: values.txn,
+    hasEpochMembers: values.epochs,
     hasBucket: values.bucket,
     ...(bug && optionsFor(bug)),
   };
@@ -157,6 +160,7 @@ function report(result: SeedResult, withTrace: boolean): number {
     "cluster",
     "plain",
     "txn",
+    "epochs",
     "noqueues",
     "noproducers",
     "bucket",

@@ -65,10 +65,12 @@ export function startJava(
     ...["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"],
     ...[`-Djava.io.tmpdir=${directory}`, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"],
   ];
-  const child = Bun.spawn(["java", ...options, "-cp", classPath, ...words], {
-    cwd: directory,
-    stderr: "pipe",
-  });
+  return startProgram(directory, "java", ...options, "-cp", classPath, ...words);
+}
+
+/** Starts any command in the same way. */
+export function startProgram(directory: string, ...command: string[]): JavaProcess {
+  const child = Bun.spawn(command, { cwd: directory, stderr: "pipe" });
   let output = "";
   const read = [child.stdout, child.stderr].map(async (stream) => {
     for await (const piece of stream) output += Buffer.from(piece).toString();

@@ -43,6 +43,8 @@ export type ClassicTuning = Pick<
 export interface Totals {
   /** Members, and ids that were given out and have not joined yet. */
   members: number;
+  /** Those of them that use the consumer protocol. */
+  consumers: number;
   bytes: number;
   rebalances: number;
 }
@@ -69,8 +71,15 @@ interface Head {
   readonly leaderId: string;
 }
 
+/** The stored state of a group that comes from the consumer protocol. Its members, if any, begin a rebalance. */
+export function classicHead(generation: number, protocolType: string): Uint8Array {
+  const head: Head = { generation, isStable: false, protocolType, protocol: "", leaderId: "" };
+  return encodeText(JSON.stringify(head));
+}
+
 /** The members of one group and their generation. */
 export class ClassicGroup {
+  readonly type = "classic";
   readonly #tuning: ClassicTuning;
   readonly #totals: Totals;
   readonly #changed: () => void;
@@ -372,9 +381,9 @@ export class ClassicGroup {
     this.#completeJoin(nowMs);
   }
 
-  /** Forgets all members, because this node is no longer the leader. */
-  end(): void {
-    for (const member of this.#members.values()) this.#remove(member, "notCoordinator");
+  /** Forgets all members. @param error The answer to the requests that wait. */
+  end(error: GroupError): void {
+    for (const member of this.#members.values()) this.#remove(member, error);
     this.#totals.members -= this.#promised.size;
     this.#promised.clear();
   }

@@ -23,13 +23,20 @@ export type GroupError =
   | "invalidCommitOffsetSize"
   | "nonEmptyGroup"
   | "groupIdNotFound"
-  | "groupSubscribedToTopic";
+  | "groupSubscribedToTopic"
+  | "topicAuthorizationFailed"
+  | "unsupportedVersion"
+  | "fencedMemberEpoch"
+  | "staleMemberEpoch"
+  | "unreleasedInstanceId"
+  | "invalidRegularExpression";
 
 /** Receives the answer to a request, exactly once. It must not call the coordinator. */
 export type Answer<T> = (answer: Result<T, GroupError>) => void;
 
 /** The states of a group, by the names that Kafka's tools show. */
-export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable";
+export type GroupState =
+  "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "Stable";
 
 /** Names a member. */
 export interface Identity {

@@ -1,34 +1,69 @@
-// Reads topics and partitions from the bytes that Kafka's consumers exchange through their group. The group itself needs none
-// of it; scopes, listings and the exclusion of HTTP members do. Later versions only append fields. All numbers are big-endian.
+// The bytes that Kafka's classic consumers exchange through their group. Scopes, listings, the exclusion of HTTP members and
+// groups with members of both protocols need them. Later versions only append fields. All numbers are big-endian.
 //
-//   subscription   version i16 | count i32 | count × topic | …
+//   subscription   version i16 | count i32 | count × topic | length i32 | user data | from version 1: owned, as in an assignment | …
 //   assignment     version i16 | count i32 | count × (topic | count i32 | count × partition i32) | …
 //   topic          length i16 | UTF-8
 
-import { decodeText, viewOf } from "../../lib/bytes.ts";
+import { decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
 
 /** The protocol type of consumers. Kafka Connect and schema registries form groups of other types. */
 export const CONSUMER_TYPE = "consumer";
 
 /** The topics of a subscription; undefined if the bytes are not one. */
 export function subscribedTopics(subscription: Uint8Array): readonly string[] | undefined {
-  return topicsOf(subscription, false)?.map(({ topic }) => topic);
+  return topicsOf(subscription, false)?.topics.map(({ topic }) => topic);
 }
 
 /** The partitions of a topic in an assignment, in ascending order. Empty if the bytes are not an assignment. */
 export function assignedPartitions(assignment: Uint8Array, name: string): readonly number[] {
-  return (topicsOf(assignment, true) ?? [])
+  return (assignedTopics(assignment) ?? [])
     .flatMap(({ topic, partitions }) => (topic === name ? partitions : []))
     .filter((partition) => partition >= 0)
     .sort((left, right) => left - right);
 }
 
+/** Partitions of a topic, by its name. */
+export interface NamedPartitions {
+  readonly topic: string;
+  readonly partitions: readonly number[];
+}
+
+/** The partitions of an assignment; undefined if the bytes are not one. */
+export const assignedTopics = (assignment: Uint8Array): readonly NamedPartitions[] | undefined =>
+  topicsOf(assignment, true)?.topics;
+
+/** The partitions that a consumer keeps while it joins again. Only cooperative consumers keep any. */
+export function ownedTopics(subscription: Uint8Array): readonly NamedPartitions[] {
+  const view = viewOf(subscription);
+  const end = topicsOf(subscription, false)?.end ?? Infinity;
+  if (end + 4 > subscription.length || view.getInt16(0) < 1) return [];
+  return topicsOf(subscription, true, end + 4 + Math.max(0, view.getInt32(end)))?.topics ?? [];
+}
+
+/** An assignment of version 0, without user data. */
+export function encodeAssignment(topics: readonly NamedPartitions[]): Uint8Array {
+  const parts = topics.flatMap(({ topic, partitions }) => {
+    const name = encodeText(topic);
+    return [
+      Uint8Array.of(name.length >> 8, name.length),
+      name,
+      int32s([partitions.length, ...partitions]),
+    ];
+  });
+  return Buffer.concat([new Uint8Array(2), int32s([topics.length]), ...parts, int32s([-1])]);
+}
+
+const int32s = (numbers: readonly number[]): Uint8Array =>
+  Buffer.from(Int32Array.from(numbers).buffer).swap32();
+
 function topicsOf(
   bytes: Uint8Array,
   hasPartitions: boolean,
-): readonly { readonly topic: string; readonly partitions: readonly number[] }[] | undefined {
+  from = 2,
+): { readonly topics: readonly NamedPartitions[]; readonly end: number } | undefined {
   const view = viewOf(bytes);
-  let at = 2;
+  let at = from;
   /** Reads a number of items that must all fit into the remaining bytes; -1 if they do not. */
   const count = (width: 2 | 4, itemBytes: number): number => {
     if (at + width > bytes.length) return -1;
@@ -50,5 +85,5 @@ function topicsOf(
     for (; partitions.length < numbers; at += 4) partitions.push(view.getInt32(at));
     topics.push({ topic, partitions });
   }
-  return topics;
+  return { topics, end: at };
 }

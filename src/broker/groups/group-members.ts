@@ -11,13 +11,13 @@ import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { ClassicCoordinator } from "./classic-coordinator.ts";
 import { assignedPartitions } from "./consumer-protocol.ts";
 import type { Coordinator, Joining, Seat, Share, Unstored } from "./coordinator.ts";
 import { shareOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import type { GroupStore } from "./group-store.ts";
+import type { KafkaCoordinator } from "./kafka-coordinator.ts";
 
 /** Who commits: a member, with the generation of the page that it has read. */
 export interface Committer {
@@ -65,7 +65,7 @@ interface Parts {
   readonly commits: GroupCommits;
   readonly rounds: GroupRounds;
   readonly coordinator: Coordinator;
-  readonly classic: ClassicCoordinator;
+  readonly kafka: KafkaCoordinator;
   readonly store: GroupStore;
 }
 
@@ -83,7 +83,7 @@ export class GroupMembers {
   readonly #tuning: BrokerTuning;
   readonly #coordinator: Coordinator;
   readonly #store: GroupStore;
-  readonly #classic: ClassicCoordinator;
+  readonly #kafka: KafkaCoordinator;
   /** The last members that have left for good, the oldest first. */
   readonly #gone = new Set<string>();
   #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
@@ -91,7 +91,7 @@ export class GroupMembers {
   #isBehind = false;
 
   constructor(
-    { replica, commits, rounds, coordinator, classic, store }: Parts,
+    { replica, commits, rounds, coordinator, kafka, store }: Parts,
     tuning: BrokerTuning,
   ) {
     this.#coordinator = coordinator;
@@ -99,7 +99,7 @@ export class GroupMembers {
     this.#replica = replica;
     this.#commits = commits;
     this.#rounds = rounds;
-    this.#classic = classic;
+    this.#kafka = kafka;
     this.#tuning = tuning;
     this.#noteUnstored();
     replica.leadership.onBegin(() => this.#begin());
@@ -108,7 +108,7 @@ export class GroupMembers {
 
   /** Number of members of all groups, of both kinds. */
   get size(): number {
-    return this.#coordinator.size + this.#classic.totals.members;
+    return this.#coordinator.size + this.#kafka.totals.members;
   }
 
   hasHttpMembers(topicId: number, group: string): boolean {
@@ -116,9 +116,7 @@ export class GroupMembers {
   }
 
   #hasKafkaMembers(topicId: number, group: string): boolean {
-    return (
-      this.#classic.group(group)?.reads(this.#replica.state.byId(topicId)?.name ?? "") === true
-    );
+    return this.#kafka.group(group)?.reads(this.#replica.state.byId(topicId)?.name ?? "") === true;
   }
 
   get #nowMs(): number {
@@ -239,14 +237,14 @@ export class GroupMembers {
 
   /** A group was deleted from a topic. If that was its last topic, Kafka's clients must not see it either. */
   deleted(group: string): void {
-    this.#classic.forgetUnused(group);
+    this.#kafka.forgetUnused(group);
   }
 
   /** The groups that have members, once for each topic that these name. */
   *groups(): Iterable<{ readonly topicId: number; readonly group: string }> {
     yield* this.#coordinator.groups();
-    for (const group of this.#classic.names())
-      for (const name of this.#classic.group(group)?.topics() ?? []) {
+    for (const group of this.#kafka.names())
+      for (const name of this.#kafka.group(group)?.topics() ?? []) {
         const topic = this.#replica.state.byName(name ?? "");
         if (topic !== undefined) yield { topicId: topic.id, group };
       }
@@ -257,14 +255,14 @@ export class GroupMembers {
     const leftUntil = (deadlineMs: number): number =>
       Math.max(0, Math.round(deadlineMs - this.#nowMs));
     const topic = this.#replica.state.byId(topicId)?.name ?? "";
-    const classic = this.#classic.group(group);
-    if (classic?.reads(topic))
-      return classic
+    const kafka = this.#kafka.group(group);
+    if (kafka?.reads(topic))
+      return kafka
         .members()
         .filter(({ topics }) => topics?.has(topic) ?? true)
         .map(
           ({ memberId, assignment, sessionMs, deadlineMs, clientId, clientHost, instanceId }) => ({
-            generation: classic.generation,
+            generation: kafka.generation,
             partitions: assignedPartitions(assignment, topic),
             member: memberId,
             sessionMs,
@@ -305,7 +303,7 @@ export class GroupMembers {
   tick(): void {
     if (this.#replica.isLeading) {
       this.#coordinator.tick(this.#nowMs);
-      this.#classic.tick(this.#nowMs);
+      this.#kafka.tick(this.#nowMs);
       this.catchUp();
     } else this.#noteUnstored();
     this.#store.tick();
@@ -323,7 +321,7 @@ export class GroupMembers {
     this.#coordinator.begin(this.#replica.raft.term, this.#unstored);
     for (const loaded of this.#store.load()) {
       if (loaded.kind === GROUP_KIND.http) this.#coordinator.restore(loaded, this.#nowMs);
-      if (loaded.kind === GROUP_KIND.classic) this.#classic.restore(loaded, this.#nowMs);
+      else this.#kafka.restore(loaded, this.#nowMs);
     }
   }
 
@@ -332,14 +330,14 @@ export class GroupMembers {
     if (!this.#isBehind || !this.#store.isOn) return;
     this.#isBehind = false;
     for (const place of this.#coordinator.groups()) this.#store.changed(place);
-    for (const group of this.#classic.names())
+    for (const group of this.#kafka.names())
       this.#store.changed({ topicId: KEYED_NO_TOPIC, group });
   }
 
   /** This node is no longer the leader: forgets all members. */
   #drop(): void {
     this.#coordinator.end();
-    this.#classic.end();
+    this.#kafka.end();
     this.#store.end();
   }
 }

@@ -8,8 +8,8 @@ import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../model/group-commands.
 import { REDRIVE_GROUP } from "../../model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { ClassicCoordinator } from "./classic-coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
+import type { KafkaCoordinator } from "./kafka-coordinator.ts";
 
 /** A consumer group in one partition, with the number of offset commits by which the busiest groups are ranked. */
 interface BusyGroup {
@@ -24,7 +24,7 @@ export class GroupRounds {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #groupCommits: GroupCommits;
-  readonly #classic: ClassicCoordinator;
+  readonly #kafka: KafkaCoordinator;
   readonly #idleHoursMax: number;
   /** Ids of the topics that the current scan of consumer groups has not finished. */
   #topicIds: number[] = [];
@@ -45,14 +45,14 @@ export class GroupRounds {
   constructor(
     replica: Replica,
     groupCommits: GroupCommits,
-    classic: ClassicCoordinator,
+    kafka: KafkaCoordinator,
     idleMsMax: number,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
     this.#tuning = tuning;
     this.#groupCommits = groupCommits;
-    this.#classic = classic;
+    this.#kafka = kafka;
     this.#hour = hourOf(replica.time.now());
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
@@ -128,7 +128,7 @@ export class GroupRounds {
         partitions = [];
         const text = decodeText(name);
         // Kafka's members read without naming their group, so their heartbeats count as its use.
-        hasMembers = this.#classic.group(text)?.isVacant === false;
+        hasMembers = this.#kafka.group(text)?.isVacant === false;
         // The progress of redrives must not expire: they are rare, and would send old letters again.
         isIdle = mayEnd && !hasMembers && text !== REDRIVE_GROUP;
       }

@@ -3,16 +3,18 @@
 import { encodeText } from "../../lib/bytes.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
+import type { Topic } from "../../topics/mod.ts";
 import type { ControlLimits } from "../controls.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { ClassicCoordinator } from "./classic-coordinator.ts";
 import { Coordinator } from "./coordinator.ts";
 import { GroupChanges, type RangeOf } from "./group-changes.ts";
 import { GroupCommits } from "./group-commits.ts";
 import { GroupMembers } from "./group-members.ts";
 import { GroupRounds } from "./group-rounds.ts";
 import { GroupStore } from "./group-store.ts";
+import { KafkaCoordinator } from "./kafka-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
+import type { Catalog } from "./partition-sets.ts";
 
 /** Creates the services of consumer groups for one replica. */
 export function groupServicesOf(
@@ -23,30 +25,46 @@ export function groupServicesOf(
 ) {
   const store: GroupStore = new GroupStore(replica, (place) =>
     place.topicId === KEYED_NO_TOPIC
-      ? classic.group(place.group)?.image()
+      ? kafkaCoordinator.group(place.group)?.image()
       : coordinator.image(place),
   );
   const coordinator = new Coordinator((place) => store.changed(place));
   const memberBytesMax = Math.min(tuning.memberBytesMax, GroupStore.valueBytesMax(replica));
-  const classic = new ClassicCoordinator(
+  const kafkaCoordinator = new KafkaCoordinator(
     { ...tuning, memberBytesMax },
     {
       changed: (group) => store.changed({ topicId: KEYED_NO_TOPIC, group }),
       hasPositions: (group) => hasPositions(replica, encodeText(group)),
+      catalog: catalogOf(replica),
     },
   );
   const commits = new GroupCommits(replica, groupsMax);
-  const rounds = new GroupRounds(replica, commits, classic, groupIdleMsMax, tuning);
+  const rounds = new GroupRounds(replica, commits, kafkaCoordinator, groupIdleMsMax, tuning);
   const members = new GroupMembers(
-    { replica, commits, rounds, coordinator, classic, store },
+    { replica, commits, rounds, coordinator, kafka: kafkaCoordinator, store },
     tuning,
   );
   const changes = new GroupChanges(replica, commits, rounds, members, rangeOf, waitingMax);
   const kafka = new KafkaGroups(
-    { replica, commits, rounds, members, classic, store, waitingMax },
+    { replica, commits, rounds, members, kafka: kafkaCoordinator, store, waitingMax },
     tuning,
   );
   return { commits, rounds, members, changes, kafka };
+}
+
+function catalogOf(replica: Replica): Catalog {
+  const readable = (topic: Topic | undefined): Topic | undefined =>
+    topic?.mode === "rocket" ? undefined : topic;
+  return {
+    byName: (name) => readable(replica.state.byName(name)),
+    byId: (id) => readable(replica.state.byId(id)),
+    after: (id) =>
+      id >= replica.state.topicIdMax
+        ? []
+        : [...replica.state.topics()]
+            .filter((topic) => topic.id > id && readable(topic))
+            .sort((one, other) => one.id - other.id),
+  };
 }
 
 function hasPositions({ state }: Replica, group: Uint8Array): boolean {

@@ -8,7 +8,6 @@ import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isKafkaGroupName, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { ClassicCoordinator } from "./classic-coordinator.ts";
 import type { ClassicGroup } from "./classic-group.ts";
 import { candidateOf } from "./classic-member.ts";
 import type {
@@ -21,10 +20,14 @@ import type {
   Synced,
   SyncRequest,
 } from "./classic-protocol.ts";
+import type { ConsumerGroup } from "./consumer-group.ts";
+import { type Beat, type Beaten, EPOCH } from "./consumer-member.ts";
 import { GroupCommits } from "./group-commits.ts";
 import type { GroupMembers } from "./group-members.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import { GroupStore } from "./group-store.ts";
+import type { KafkaCoordinator, KafkaGroup } from "./kafka-coordinator.ts";
+import { isPattern } from "./topic-patterns.ts";
 
 /** A partition, by the names that clients know. */
 export interface Place {
@@ -53,6 +56,8 @@ interface PositionPlan {
 export type KafkaGroupApi = Pick<
   KafkaGroups,
   | "join"
+  | "beat"
+  | "readError"
   | "sync"
   | "heartbeat"
   | "leave"
@@ -67,10 +72,8 @@ export type KafkaGroupApi = Pick<
 >;
 
 /** A group as listings see it. Do not keep it across an `await`. */
-export type GroupView = Pick<
-  ClassicGroup,
-  "state" | "protocolType" | "protocol" | "topics" | "members"
->;
+export type GroupView = Pick<ClassicGroup, Shown> | Pick<ConsumerGroup, Shown | "details">;
+type Shown = "type" | "state" | "generation" | "protocolType" | "protocol" | "topics" | "members";
 
 type Outcome<T> = Promise<Result<T, GroupError>>;
 type Errors = readonly (GroupError | undefined)[];
@@ -82,7 +85,7 @@ interface Parts {
   readonly commits: GroupCommits;
   readonly rounds: GroupRounds;
   readonly members: GroupMembers;
-  readonly classic: ClassicCoordinator;
+  readonly kafka: KafkaCoordinator;
   readonly store: GroupStore;
   /** Maximum number of changes that may wait for their log entry. */
   readonly waitingMax: number;
@@ -90,7 +93,7 @@ interface Parts {
 
 const refused = (error: GroupError): Outcome<never> => Promise.resolve(fail(error));
 
-/** Connects the classic coordinator to the leader: its clock, its topics, its log and the members that use HTTP. */
+/** Connects the coordinator to the leader: its clock, its topics, its log and the members that use HTTP. */
 export class KafkaGroups {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
@@ -106,13 +109,13 @@ export class KafkaGroups {
 
   /** The groups with members, their members and memory, and the rebalances that this node has completed. */
   counts() {
-    const { size, totals } = this.#parts.classic;
+    const { size, totals } = this.#parts.kafka;
     return { groups: size, ...totals };
   }
 
   /** A group that has members, or had some a short time ago. */
   group(name: string): GroupView | undefined {
-    const group = this.#parts.classic.group(name);
+    const group = this.#parts.kafka.group(name);
     // Tools wait for exactly one session before they change a group, which a tick may miss.
     group?.tick(this.#nowMs);
     return group;
@@ -120,7 +123,7 @@ export class KafkaGroups {
 
   /** The names for which `group` finds a group. */
   names(): readonly string[] {
-    return this.#parts.classic.names();
+    return this.#parts.kafka.names();
   }
 
   #gate(group: string): GroupError | undefined {
@@ -130,7 +133,7 @@ export class KafkaGroups {
 
   /** Resolves when the member is in a generation. The client must cover its own topics and those of the other members. */
   join(request: JoinRequest, covers: Covers): Outcome<Joined> {
-    const { classic, members, replica } = this.#parts;
+    const { kafka, members, replica } = this.#parts;
     const { group, sessionMs, protocolType, protocols } = request;
     const { memberSessionMsMin, memberSessionMsMax, memberProtocolsMax, memberBytesMax } =
       this.#tuning;
@@ -144,7 +147,7 @@ export class KafkaGroups {
     if (bytes > memberBytesMax) return refused("messageTooLarge");
     const candidate = candidateOf(request);
     if (candidate.row.length > GroupStore.valueBytesMax(replica)) return refused("messageTooLarge");
-    const names = [...(candidate.topics ?? [undefined]), ...(classic.group(group)?.topics() ?? [])];
+    const names = [...(candidate.topics ?? [undefined]), ...(kafka.group(group)?.topics() ?? [])];
     if (!names.every(covers)) return refused("groupAuthorizationFailed");
     const topics = candidate.topics
       ? [...candidate.topics].flatMap((name) => replica.state.byName(name) ?? [])
@@ -152,9 +155,45 @@ export class KafkaGroups {
     if (topics.some((topic) => this.#isOtherKind(topic, group)))
       return refused("inconsistentGroupProtocol");
     const hasRoom = members.size < this.#tuning.membersMax;
-    return this.#onceStored(group, (answer) =>
-      classic.join(candidate, hasRoom, this.#nowMs, answer),
-    );
+    return this.#onceStored(group, (answer) => kafka.join(candidate, hasRoom, this.#nowMs, answer));
+  }
+
+  /** Answers a heartbeat of the consumer protocol. A member's pattern matches only topics that its client covers. */
+  beat(beat: Beat, covers: Covers): Outcome<Beaten> {
+    const { kafka, members, replica, store } = this.#parts;
+    const { group, names = [], pattern = "" } = beat;
+    const gate = this.#gate(group) ?? (store.isOn ? undefined : "unsupportedVersion");
+    if (gate !== undefined) return refused(gate);
+    if (!names.every(covers)) return refused("topicAuthorizationFailed");
+    if (beat.epoch === EPOCH.join && ![...(kafka.group(group)?.topics() ?? [])].every(covers))
+      return refused("groupAuthorizationFailed");
+    if (pattern !== "" && !isPattern(pattern, this.#tuning.patternSizeMax))
+      return refused("invalidRegularExpression");
+    const isTaken = (name: string): boolean => {
+      const topic = replica.state.byName(name);
+      return topic !== undefined && this.#isOtherKind(topic, group);
+    };
+    if (names.some(isTaken)) return refused("inconsistentGroupProtocol");
+    const allowance = {
+      hasRoom: members.size < this.#tuning.membersMax,
+      mayMatch: (name: string): boolean => covers(name) && !isTaken(name),
+    };
+    return this.#onceStored(group, (answer) => {
+      const beaten = kafka.beat(beat, allowance, this.#nowMs);
+      if (beaten.ok && beaten.value.assignment === undefined) answer(beaten);
+      // A deposed leader could otherwise fence a member, or repeat partitions that it has given up since.
+      else
+        replica.reads.barrier(replica.consensus.tuning.confirmTimeoutMs, ({ ok }) =>
+          answer(ok ? beaten : fail("notCoordinator")),
+        );
+    });
+  }
+
+  /** Why a member of the consumer protocol may not read its group's positions. Other callers always may. */
+  readError(caller: Caller): GroupError | undefined {
+    const group = this.#parts.kafka.group(caller.group);
+    const isMember = caller.memberId !== "" || caller.generation >= 0;
+    return isMember && group?.type === "consumer" ? group.commitError(caller) : undefined;
   }
 
   /** Holds a successful answer back until the group is committed, so that no member knows more than the next leader. */
@@ -189,7 +228,7 @@ export class KafkaGroups {
   /** Resolves with the member's assignment. */
   sync(request: SyncRequest): Outcome<Synced> {
     const gate = this.#gate(request.group);
-    const group = this.#parts.classic.group(request.group);
+    const group = this.#parts.kafka.group(request.group);
     if (gate !== undefined || group === undefined) return refused(gate ?? "unknownMemberId");
     return this.#onceStored(request.group, (answer) => group.sync(request, this.#nowMs, answer));
   }
@@ -202,8 +241,8 @@ export class KafkaGroups {
     return this.#ask(name, (group) => group.leave(identity, this.#nowMs));
   }
 
-  #ask(name: string, ask: (group: ClassicGroup) => GroupError | undefined): GroupError | undefined {
-    const group = this.#parts.classic.group(name);
+  #ask(name: string, ask: (group: KafkaGroup) => GroupError | undefined): GroupError | undefined {
+    const group = this.#parts.kafka.group(name);
     return this.#gate(name) ?? (group === undefined ? "unknownMemberId" : ask(group));
   }
 
@@ -304,7 +343,7 @@ export class KafkaGroups {
   delete(name: string, covers: Covers): Outcome<undefined> {
     const gate = this.#gate(name);
     if (gate !== undefined) return refused(gate);
-    const { classic } = this.#parts;
+    const { kafka } = this.#parts;
     const places = this.positions(name);
     const known = this.group(name);
     if (known === undefined && places.length === 0) return refused("groupIdNotFound");
@@ -315,7 +354,7 @@ export class KafkaGroups {
       return refused("nonEmptyGroup");
     return this.#write(plan).then((deleted) => {
       if (!deleted.ok) return deleted;
-      classic.forget(name);
+      kafka.forget(name);
       return this.stored(name);
     });
   }

@@ -216,6 +216,8 @@ export class KafkaTransactions {
       // Before version 3 the request names no member, and only the transactional id fences.
       const isMember = caller.generation >= 0 || caller.memberId !== "";
       const error = isMember ? groups.fence(caller) : undefined;
+      // Producers know only the classic protocol's error for an old epoch.
+      if (error === "staleMemberEpoch") return fail("illegalGeneration");
       // A member that waits for its assignment may still end the transaction of its last one.
       if (error !== undefined && error !== "rebalanceInProgress") return fail(error);
       const { errors } = groups.plan(group, positions);

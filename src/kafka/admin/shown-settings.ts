@@ -84,6 +84,7 @@ export function nodeSettings(call: Call): Shown[] {
       Math.min(config.kafka?.produceBytesMax ?? Infinity, config.inflightBytesMax),
       TYPE.int,
     ],
+    ["group.consumer.session.timeout.ms", config.kafka?.consumerSessionMs, TYPE.int],
     ["transaction.max.timeout.ms", config.kafka?.transactionMsMax, TYPE.int],
   ] as const;
   const ofTopics = shownWith(call, {}).map(

@@ -20,11 +20,10 @@ import {
 } from "../wire/fields.ts";
 import { codeOfGroup, confirmedGateOf, coversMembers, coversOf, gateOf, inTime } from "./shared.ts";
 
-const GROUP_KIND = "classic";
 /** Stored positions that one step of a listing passes. */
 const STEP_POSITIONS = 2000;
 /** Stands for operations that the client has not asked for. */
-const NO_OPERATIONS = -(2 ** 31);
+export const NO_OPERATIONS = -(2 ** 31);
 /** The bits of Kafka's operations on a group, by the scope that allows each: describe, read, delete. */
 const OPERATIONS = [
   ["read", 1 << 8],
@@ -32,8 +31,15 @@ const OPERATIONS = [
   ["full", 1 << 6],
 ] as const;
 
-/** A group that has only positions is an empty group of consumers. */
+/** The operations on a group that the client's token allows, if it has asked for them. */
+export const operationsOf = ({ grant }: Call, isWanted: boolean): number =>
+  isWanted
+    ? OPERATIONS.reduce((bits, [access, bit]) => (grant.allows(access) ? bits | bit : bits), 0)
+    : NO_OPERATIONS;
+
+/** A group that has only positions is an empty classic group of consumers. */
 const summaryOf = (group: GroupView | undefined) => ({
+  kind: group?.type ?? "classic",
   state: group?.state ?? "Empty",
   protocolType: group?.protocolType || CONSUMER_TYPE,
 });
@@ -90,7 +96,6 @@ export const LIST_GROUPS = api({
   async handle({ states, kinds }, call) {
     if (gateOf(call, "read") !== undefined)
       return { error: call.broker.status().hasLeader ? CODE.none : CODE.coordinatorNotAvailable };
-    if (!filterOf(kinds)(GROUP_KIND)) return {};
     const { broker } = call;
     const names = await storedNames(call);
     if (call.broker !== broker) return { error: CODE.coordinatorLoading };
@@ -99,13 +104,12 @@ export const LIST_GROUPS = api({
       const isEmpty = kafkaGroups.group(name)?.state === "Empty";
       if (isEmpty ? call.grant.isUnscoped : coversMembers(call, name)) names.add(name);
     }
-    const isWanted = filterOf(states);
+    const [hasState, hasKind] = [filterOf(states), filterOf(kinds)];
     const groups = Array.from(names, (group) => ({
       group,
-      kind: GROUP_KIND,
       ...summaryOf(kafkaGroups.group(group)),
     }));
-    return { groups: groups.filter(({ state }) => isWanted(state)) };
+    return { groups: groups.filter(({ state, kind }) => hasState(state) && hasKind(kind)) };
   },
 });
 
@@ -157,11 +161,7 @@ export const DESCRIBE_GROUPS = api({
     }),
   }),
   async handle(request, call) {
-    const allowed = OPERATIONS.reduce(
-      (bits, [access, bit]) => (call.grant.allows(access) ? bits | bit : bits),
-      0,
-    );
-    const operations = request.wantsOperations ? allowed : NO_OPERATIONS;
+    const operations = operationsOf(call, request.wantsOperations);
     const groups = [];
     // Each group is described once, so that the limit of the members' bytes also bounds the reply.
     for (const group of new Set(request.groups))

@@ -71,7 +71,7 @@ export async function changeEach<Part extends { readonly partition: number }>(
 export const OFFSET_COMMIT = api({
   name: "OffsetCommit",
   key: 8,
-  versions: [0, 8],
+  versions: [0, 9],
   flexibleFrom: 8,
   request: struct({
     group: string,
@@ -96,7 +96,10 @@ export const OFFSET_COMMIT = api({
       const error = gateOf(call, "write");
       if (error !== undefined) return fail(error);
       const positions = parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES }));
-      return call.broker.kafkaGroups.commit(callerOf(request), positions);
+      const committed = await call.broker.kafkaGroups.commit(callerOf(request), positions);
+      const isUnknownError =
+        !committed.ok && committed.error === "staleMemberEpoch" && call.version < 9;
+      return isUnknownError ? fail("illegalGeneration") : committed;
     }),
 });
 
@@ -178,12 +181,20 @@ const refusedTopic = ({ name, partitions }: TopicParts<number>, error: number) =
 export const OFFSET_FETCH = api({
   name: "OffsetFetch",
   key: 9,
-  versions: [0, 8],
+  versions: [0, 9],
   flexibleFrom: 6,
   request: struct({
     group: until(7, string),
     topics: until(7, wanted),
-    groups: since(8, listOf({ group: string, topics: wanted })),
+    groups: since(
+      8,
+      listOf({
+        group: string,
+        memberId: since(9, nullable(string)),
+        generation: since(9, NO_EPOCH),
+        topics: wanted,
+      }),
+    ),
     isStable: since(7, bool),
   }),
   reply: struct({
@@ -197,15 +208,19 @@ export const OFFSET_FETCH = api({
     const find = request.isStable ? stablePositionsOf : positionsOf;
     const groups = [];
     let replyBytes = 0;
-    for (const { group, topics } of call.version < 8 ? [request] : request.groups) {
+    const asked =
+      call.version < 8 ? [{ ...request, memberId: null, generation: -1 }] : request.groups;
+    for (const { group, topics, memberId, generation } of asked) {
+      const caller = { group, generation, memberId: memberId ?? "", instanceId: undefined };
+      const refusal = gate || codeOfGroup(call.broker.kafkaGroups.readError(caller));
       const found =
-        gate !== CODE.none || replyBytes > REPLY_BYTES_MAX
+        refusal !== CODE.none || replyBytes > REPLY_BYTES_MAX
           ? []
           : await call.serving.reading.run(() => find(call, group, topics));
       for (const { partitions } of found)
         for (const one of partitions)
           replyBytes += POSITION_BYTES + ("metadata" in one ? one.metadata.length : 0);
-      const error = gate || (replyBytes > REPLY_BYTES_MAX ? CODE.invalidRequest : CODE.none);
+      const error = refusal || (replyBytes > REPLY_BYTES_MAX ? CODE.invalidRequest : CODE.none);
       // Versions 0 and 1 have errors only for partitions.
       const refused =
         call.version < 2 ? (topics ?? []).map((topic) => refusedTopic(topic, error)) : [];

@@ -257,6 +257,22 @@ export const listOf = <M extends Members>(members: M): Sized<readonly Struct<M>[
 /** A text, bytes or a list that may be null, which is also its default. */
 export const nullable = <T>(field: Sized<T>): Field<T | null> => field.orNull;
 
+/** A structure that may be null, which is also its default. One byte before it tells which. */
+export const optional = <T>(field: Field<T>): Field<T | null> => ({
+  fallback: null,
+  decoder: (form) => {
+    const read = field.decoder(form);
+    return (reader) => (reader.int8() < 0 ? null : read(reader));
+  },
+  encoder: (form) => {
+    const write = field.encoder(form);
+    return (writer, value) => {
+      writer.int8(value === null ? -1 : 1);
+      if (value !== null) write(writer, value as Given<T>);
+    };
+  },
+});
+
 /** A field with another default than 0, false or empty. */
 export const withDefault = <T>(fallback: NoInfer<T>, field: Field<T>): Field<T> => ({
   ...field,

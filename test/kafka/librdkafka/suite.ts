@@ -1,7 +1,7 @@
 // Runs librdkafka's own integration tests against a node of the binary on loopback. The suite is built once, from the sources
 // in Confluent's npm package.
 //
-//   bun test/kafka/librdkafka/suite.ts [--jobs 12] [--slowness 3] [TEST | SET | SET/TEST]…
+//   bun test/kafka/librdkafka/suite.ts [--jobs 12] [--slowness 3] [--protocol consumer] [TEST | SET | SET/TEST]…
 //
 // Without arguments it runs all of `tests.txt`. It never passes -Q, with which several tests succeed without fetching a record.
 
@@ -103,6 +103,7 @@ async function startBroker(
       BROKERS: address,
       TEST_KAFKA_VERSION: "4.0.0",
       TEST_SCENARIO: scenario,
+      TEST_CONSUMER_GROUP_PROTOCOL: values.protocol,
     },
     async [Symbol.asyncDispose]() {
       if (!node.isAlive())
@@ -148,7 +149,11 @@ async function passes(
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { jobs: { type: "string", default: "12" }, slowness: { type: "string", default: "3" } },
+  options: {
+    protocol: { type: "string", default: "classic" },
+    jobs: { type: "string", default: "12" },
+    slowness: { type: "string", default: "3" },
+  },
 });
 const tests = positionals.length === 0 ? listed() : positionals.flatMap(chosenBy);
 if (!existsSync(RUNNER)) await build();

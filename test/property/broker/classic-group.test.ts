@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ClassicCoordinator } from "../../../src/broker/groups/classic-coordinator.ts";
 import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
 import type {
   Answer,
@@ -14,6 +13,7 @@ import {
   assignedPartitions,
   subscribedTopics,
 } from "../../../src/broker/groups/consumer-protocol.ts";
+import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
 import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
 import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
@@ -44,9 +44,13 @@ class Client {
 }
 
 class World {
-  readonly coordinator = new ClassicCoordinator(
+  readonly coordinator = new KafkaCoordinator(
     { ...BROKER_TUNING, emptyGroupMs: Infinity },
-    { changed: () => undefined, hasPositions: () => true },
+    {
+      changed: () => undefined,
+      hasPositions: () => true,
+      catalog: { byName: () => undefined, byId: () => undefined, after: () => [] },
+    },
   );
   readonly clients = Array.from({ length: CLIENTS }, (_, number) => new Client(number));
   /** The protocol of each generation, as its first member has heard it. */

@@ -24,6 +24,8 @@ export interface Demands {
   /** Whether the simulated clients use work queues; true by default. */
   readonly hasQueues?: boolean;
   readonly hasTransactions?: boolean;
+  /** False: never, unlike the others. */
+  readonly hasEpochMembers?: boolean | undefined;
   readonly hasBucket?: boolean;
   readonly hasCompaction?: boolean;
 }
@@ -41,6 +43,8 @@ export function planOf(prng: Prng, demands: Demands): ClusterPlan {
   if (hasCompaction) plan = withCompaction(plan, prng.fork("passes"));
   if (hasBucket) plan = withHistory(plan, prng.fork("history"));
   plan = { ...plan, hasCompaction, hasBucket, hasTransactions };
+  if (demands.hasEpochMembers ?? isDrawn("epoch group", 0.2))
+    plan = { ...plan, hasEpochMembers: true, memberShare: Math.max(plan.memberShare, 0.3) };
   if (demands.isPlain) return plan;
   const pick = picker(prng.fork("circumstances"));
   const upgrade = pick(UPGRADES);

@@ -123,6 +123,8 @@ export interface ClusterPlan {
   readonly finishesUpgrade: boolean;
   readonly hasBucket: boolean;
   readonly hasTransactions: boolean;
+  /** Whether a group uses Kafka's consumer protocol. */
+  readonly hasEpochMembers: boolean;
   readonly hasCompaction: boolean;
   /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
   readonly changesPolicy: boolean;
@@ -261,6 +263,7 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
     finishesUpgrade: false,
     hasBucket: false,
     hasTransactions: false,
+    hasEpochMembers: false,
     hasCompaction: false,
     changesPolicy: false,
     hoardShare: 0,

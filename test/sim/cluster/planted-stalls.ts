@@ -2,9 +2,12 @@
 // that the clients reach, or a recovery under load.
 
 import { readFileSync } from "node:fs";
-import { ClassicCoordinator } from "../../../src/broker/groups/classic-coordinator.ts";
+import { ConsumerGroup } from "../../../src/broker/groups/consumer-group.ts";
+import { ConsumerRoster } from "../../../src/broker/groups/consumer-roster.ts";
 import { Coordinator } from "../../../src/broker/groups/coordinator.ts";
 import { GroupStore } from "../../../src/broker/groups/group-store.ts";
+import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
+import { NO_PARTITIONS } from "../../../src/broker/groups/partition-sets.ts";
 import { KeyValues } from "../../../src/broker/kv/key-values.ts";
 import { Transactions } from "../../../src/broker/transactions.ts";
 import { KvState } from "../../../src/kv/mod.ts";
@@ -25,11 +28,39 @@ export const STALLS = {
   /** A new leader does not take over the groups of one protocol. */
   kafka_members_forgotten: {
     canShow: ({ memberShare }) => memberShare > 0,
-    plant: () => [replace(ClassicCoordinator.prototype, { restore: () => undefined })],
+    plant: () => [replace(KafkaCoordinator.prototype, { restore: () => undefined })],
   },
   http_members_forgotten: {
     canShow: ({ memberShare }) => memberShare > 0,
     plant: () => [replace(Coordinator.prototype, { restore: () => undefined })],
+  },
+  /** A new leader rebalances the groups of the consumer protocol. */
+  epoch_raised_by_leader: {
+    canShow: ({ hasEpochMembers }) => hasEpochMembers,
+    plant: () => {
+      const { restore } = ConsumerGroup.prototype;
+      return [
+        replace(ConsumerGroup.prototype, {
+          restore(this: ConsumerGroup, loaded, nowMs) {
+            restore.call(this, { ...loaded, isWhole: false }, nowMs);
+          },
+        }),
+      ];
+    },
+  },
+  /** A partition goes to its next owner before the last one has given it up. */
+  epoch_without_revocation: {
+    canShow: ({ hasEpochMembers }) => hasEpochMembers,
+    plant: () => {
+      const { reconcile } = ConsumerRoster.prototype;
+      return [
+        replace(ConsumerRoster.prototype, {
+          reconcile(this: ConsumerRoster, member, _, epochs, nowMs) {
+            reconcile.call(this, member, NO_PARTITIONS, epochs, nowMs);
+          },
+        }),
+      ];
+    },
   },
   /** Members get their answers before their group is committed. */
   assignment_before_commit: {

@@ -73,6 +73,7 @@ export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
   isPlain: !isStall(bug),
   hasBucket: bug.startsWith("bucket_"),
   hasCompaction: bug === "tombstones_early",
+  hasEpochMembers: bug.startsWith("epoch_"),
   hasProducers: bug.startsWith("producer_"),
 });
 

@@ -7,6 +7,8 @@ import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import { claim } from "../shadow.ts";
+import { Course } from "./course.ts";
+import { EpochMembers } from "./epoch-members.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterWorld } from "./world.ts";
@@ -16,35 +18,11 @@ const SESSION_MS = 1_800_000;
 const REBALANCE_MS = 50;
 const CHANGE_CHANCE = 0.15;
 
-/** The requests for a change that leaders have got, and the answer to the last one. */
-class Course<Promised> {
-  #changes = 0;
-  #term = 0;
-  #promised: Promised | undefined;
-
-  /** Notes a request. Returns the function that takes its answer, which counts only if no other request or leader came between. */
-  change({ replica }: Broker): (promised: Promised) => void {
-    const change = ++this.#changes;
-    const { term } = replica.raft;
-    const isNewest = term >= this.#term;
-    this.#term = Math.max(term, this.#term);
-    this.#promised = undefined;
-    return (promised) => {
-      if (isNewest && change === this.#changes) this.#promised = promised;
-    };
-  }
-
-  /** What this leader must honour, and whether an earlier one has promised it. */
-  at({ replica }: Broker): [Promised | undefined, boolean] {
-    const { term } = replica.raft;
-    return [term >= this.#term ? this.#promised : undefined, term > this.#term];
-  }
-}
-
 /** Sends and checks the requests of these members. */
 export class SteadyMembers {
   /** How often a member went on with a later leader. */
   readonly wentOn = { kafka: 0, http: 0 };
+  readonly epochs: EpochMembers;
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #kafka = new Course<readonly Caller[]>();
@@ -58,12 +36,14 @@ export class SteadyMembers {
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
     this.#prng = prng;
+    this.epochs = new EpochMembers(world, prng.fork("epochs"), (broker) => this.#stores(broker));
   }
 
   /** Lets the members of both groups call a leader. */
   call(node: ClusterNode, broker: Broker, topic: LedgerTopic): void {
     if (!this.#stores(broker)) return;
     this.#callKafka(node, broker);
+    if (this.#world.plan.hasEpochMembers) this.epochs.call(node, broker);
     this.#callHttp(node, broker, topic, `s${this.#prng.below(2)}`);
   }
 

@@ -134,7 +134,8 @@ function drawValue(
       return null;
   }
   if (Array.isArray(shape)) {
-    const isLeftOut = shape.length === 0 || (kind === "assignments" && values.prng.chance(0.6));
+    const isLeftOut =
+      shape.length === 0 || (["assignments", "owned"].includes(kind) && values.prng.chance(0.6));
     return isLeftOut ? [] : values.list(() => drawValue(values, dialect, shape[0], names, true));
   }
   if (shape === true) return values.prng.chance(name === "isDryRun" ? 0.1 : 0.5);

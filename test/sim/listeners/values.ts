@@ -43,6 +43,8 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   advertiseaddr: ["n4:7000"],
   httpaddr: ["http://n4"],
   protocol: ["range"],
+  assignor: ["uniform", "range"],
+  pattern: [".*", "a|b"],
   protocoltype: ["consumer"],
   mechanism: ["PLAIN"],
   setting: [

@@ -1,0 +1,195 @@
+// A member of a group of Kafka's consumer protocol (KIP-848): its heartbeat, what it has stated, what it holds, and how the log
+// stores both. A member that uses the classic protocol keeps the row of `classic-member.ts`, which never begins with 0.
+//
+//   statement   0 u32 | JSON
+//   holding     255 u8 | JSON
+
+import { ByteWriter, decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
+import type { AssignorName } from "./assignors.ts";
+import { type Profile, profileOf } from "./classic-member.ts";
+import type { Identity } from "./classic-protocol.ts";
+import type { NamedPartitions } from "./consumer-protocol.ts";
+import {
+  byTopic,
+  type Catalog,
+  NO_PARTITIONS,
+  type PartitionSet,
+  partitionSetOf,
+  type TopicPartitions,
+} from "./partition-sets.ts";
+
+/** The epochs with which a member joins, leaves, and leaves to come back under its instance id. */
+export const EPOCH = { join: 0, leave: -1, away: -2 } as const;
+
+/** A heartbeat. An undefined field has not changed since the last one. */
+export interface Beat extends Identity {
+  readonly group: string;
+  readonly epoch: number;
+  readonly clientId: string;
+  readonly clientHost: string;
+  /** Set by the node, not by the client. */
+  readonly sessionMs: number;
+  readonly rackId?: string | undefined;
+  /** How long the member may take to give partitions up. */
+  readonly rebalanceMs?: number | undefined;
+  readonly names?: readonly string[] | undefined;
+  /** Empty: none. */
+  readonly pattern?: string | undefined;
+  readonly assignor?: AssignorName | undefined;
+  readonly owned?: readonly TopicPartitions[] | undefined;
+}
+
+/** The answer to a heartbeat. */
+export interface Beaten {
+  readonly epoch: number;
+  readonly intervalMs: number;
+  /** Undefined: as before. */
+  readonly assignment?: readonly TopicPartitions[] | undefined;
+}
+
+/** What the leader allows the sender of a heartbeat. */
+export interface Allowance {
+  /** Whether the node takes another member. */
+  readonly hasRoom: boolean;
+  /** Whether the member's pattern may match a topic. */
+  mayMatch(topic: string): boolean;
+}
+
+/** What a member has stated. */
+export interface Statement {
+  readonly instanceId: string | undefined;
+  readonly rackId?: string | undefined;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly sessionMs: number;
+  readonly rebalanceMs: number;
+  readonly names: readonly string[];
+  readonly pattern: string;
+  /** The topics that the pattern matches and the member's token covers. */
+  readonly matched: readonly string[];
+  readonly assignor?: AssignorName | undefined;
+  /** Set for a member that uses the classic protocol. */
+  readonly classic?: Profile;
+}
+
+/** A member's way to its target. It owns the partitions of `assigned` and `revoking`. */
+export interface Holding {
+  readonly epoch: number;
+  /** The epoch that it sent when it got this one. It sends that again if the answer was lost. */
+  readonly knownEpoch: number;
+  /** It has given up no partition since this epoch, so its commits with that epoch or a later one are valid. */
+  readonly keptEpoch: number;
+  /** A static member that has left, and whose partitions wait for its return. */
+  readonly isAway: boolean;
+  readonly assigned: PartitionSet;
+  readonly revoking: PartitionSet;
+  readonly target: PartitionSet;
+}
+
+/** That of a new member. */
+export const NO_HOLDING: Holding = {
+  epoch: 0,
+  knownEpoch: 0,
+  keptEpoch: 0,
+  isAway: false,
+  assigned: NO_PARTITIONS,
+  revoking: NO_PARTITIONS,
+  target: NO_PARTITIONS,
+};
+
+const HOLDING_MARK = 255;
+
+/** Whether a stored member uses the classic protocol. */
+export const isClassicRow = (row: Uint8Array): boolean => viewOf(row).getUint32(0) !== 0;
+
+/** Whether a stored assignment is a `Holding`. A classic one begins with a small version. */
+export const isHoldingRow = (row: Uint8Array): boolean => row[0] === HOLDING_MARK;
+
+/** The statement of a member that uses the classic protocol. */
+export function classicStatement(classic: Profile): Statement {
+  const { instanceId, clientId, clientHost, sessionMs, rebalanceMs, topics = [] } = classic;
+  const names = [...topics].sort();
+  return {
+    instanceId,
+    clientId,
+    clientHost,
+    sessionMs,
+    rebalanceMs,
+    names,
+    pattern: "",
+    matched: [],
+    classic,
+  };
+}
+
+/** A member's statement after a heartbeat, with the matches that it had for the same pattern. */
+export function statementAfter(beat: Beat, before: Statement | undefined): Statement {
+  const old = beat.epoch === EPOCH.join ? undefined : before;
+  const pattern = beat.pattern ?? old?.pattern ?? "";
+  return {
+    instanceId: before?.instanceId ?? beat.instanceId,
+    rackId: beat.rackId ?? old?.rackId,
+    clientId: beat.clientId,
+    clientHost: beat.clientHost,
+    sessionMs: beat.sessionMs,
+    rebalanceMs: beat.rebalanceMs ?? old?.rebalanceMs ?? 0,
+    names: beat.names ? [...new Set(beat.names)].sort() : (old?.names ?? []),
+    pattern,
+    matched: pattern === before?.pattern ? before.matched : [],
+    assignor: beat.assignor ?? old?.assignor,
+  };
+}
+
+/** The stored form of a statement. */
+export const encodeStatement = (statement: Statement): Uint8Array =>
+  statement.classic?.row ?? marked([0, 0, 0, 0], statement);
+
+/** The reverse of `encodeStatement`. */
+export const decodeStatement = (row: Uint8Array, group: string, memberId: string): Statement =>
+  isClassicRow(row)
+    ? classicStatement(profileOf(row, group, memberId))
+    : JSON.parse(decodeText(row.subarray(4)));
+
+/** The stored form of a holding. */
+export const encodeHolding = (holding: Holding): Uint8Array =>
+  marked([HOLDING_MARK], {
+    ...holding,
+    assigned: byTopic(holding.assigned),
+    revoking: byTopic(holding.revoking),
+    target: byTopic(holding.target),
+  });
+
+/** The reverse of `encodeHolding`. */
+export function decodeHolding(row: Uint8Array): Holding {
+  const stored = JSON.parse(decodeText(row.subarray(1)));
+  return {
+    ...stored,
+    assigned: partitionSetOf(stored.assigned),
+    revoking: partitionSetOf(stored.revoking),
+    target: partitionSetOf(stored.target),
+  };
+}
+
+function marked(mark: readonly number[], value: object): Uint8Array {
+  const json = encodeText(JSON.stringify(value));
+  return new ByteWriter(mark.length + json.length).raw(Uint8Array.from(mark)).raw(json).written();
+}
+
+/** Partitions by the names of their topics, without those of deleted topics. */
+export const namedPartitions = (set: PartitionSet, catalog: Catalog): readonly NamedPartitions[] =>
+  byTopic(set).flatMap(([topicId, partitions]) => {
+    const topic = catalog.byId(topicId)?.name;
+    return topic === undefined ? [] : [{ topic, partitions }];
+  });
+
+/** The reverse of `namedPartitions`, without partitions that do not exist. */
+export const numberedPartitions = (
+  named: readonly NamedPartitions[],
+  catalog: Catalog,
+): PartitionSet =>
+  partitionSetOf(
+    named.flatMap(({ topic: name, partitions }): TopicPartitions[] => {
+      const topic = catalog.byName(name);
+      return topic ? [[topic.id, partitions.filter((one) => one < topic.partitions)]] : [];
+    }),
+  );

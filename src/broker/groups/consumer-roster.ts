@@ -1,0 +1,208 @@
+// The members of one group of Kafka's consumer protocol, and the partitions that they own. Pure. It keeps the indexes, the
+// stored rows and the counts of memory in step with each change.
+//
+// Invariant: a partition has at most one owner. A member gets it only after its owner has given it up or has been removed.
+
+import { assert } from "../../lib/assert.ts";
+import type { ClassicTuning, Totals } from "./classic-group.ts";
+import type { GroupError, Identity } from "./classic-protocol.ts";
+import {
+  encodeHolding,
+  encodeStatement,
+  type Holding,
+  NO_HOLDING,
+  type Statement,
+} from "./consumer-member.ts";
+import { areSame, NO_PARTITIONS, type PartitionSet } from "./partition-sets.ts";
+
+/** A member. The fields that can be changed are not stored. */
+export interface Member {
+  readonly memberId: string;
+  readonly statement: Statement;
+  readonly topics: ReadonlySet<string>;
+  readonly row: Uint8Array;
+  readonly holding: Holding;
+  readonly holdingRow: Uint8Array;
+  /** When its session ends. */
+  deadlineMs: number;
+  /** When it is removed unless it has given up partitions or, with the classic protocol, has joined again. */
+  dueMs: number;
+  /** Whether this leader has sent it its present assignment. */
+  isTold: boolean;
+  /** The id of the last topic that its pattern was tested on. */
+  searchedId: number;
+}
+
+type Seat = { -readonly [Name in keyof Member]: Member[Name] };
+
+/** Memory of the objects of a member, and of each of its topics and partitions. */
+const MEMBER_FIXED_BYTES = 1024;
+const ITEM_FIXED_BYTES = 48;
+/** More than a holding without partitions takes in the log. */
+const HOLDING_FIXED_BYTES = 160;
+
+const topicsOf = ({ names, matched }: Statement): ReadonlySet<string> =>
+  new Set([...names, ...matched]);
+
+const statedBytes = (row: Uint8Array, topics: ReadonlySet<string>): number =>
+  MEMBER_FIXED_BYTES + 2 * row.length + ITEM_FIXED_BYTES * topics.size;
+
+const heldBytes = ({ holding: { assigned, revoking, target }, holdingRow }: Member): number =>
+  holdingRow.length + ITEM_FIXED_BYTES * (assigned.size + revoking.size + target.size);
+
+/** The members of a group. */
+export class ConsumerRoster {
+  readonly #tuning: ClassicTuning;
+  readonly #totals: Totals;
+  readonly #changed: () => void;
+  readonly #seats = new Map<string, Seat>();
+  readonly #instances = new Map<string, Seat>();
+  readonly #owned = new Set<number>();
+  readonly #subscribers = new Map<string, number>();
+
+  constructor(tuning: ClassicTuning, totals: Totals, changed: () => void) {
+    this.#tuning = tuning;
+    this.#totals = totals;
+    this.#changed = changed;
+  }
+
+  get size(): number {
+    return this.#seats.size;
+  }
+
+  /** The number of subscribers by topic. */
+  get subscribers(): ReadonlyMap<string, number> {
+    return this.#subscribers;
+  }
+
+  all(): readonly Member[] {
+    return [...this.#seats.values()];
+  }
+
+  find({ memberId, instanceId }: Identity): Member | undefined {
+    return instanceId === undefined ? this.#seats.get(memberId) : this.#instances.get(instanceId);
+  }
+
+  /** Those of the partitions that no member owns. */
+  free(partitions: PartitionSet): PartitionSet {
+    return partitions.difference(this.#owned);
+  }
+
+  /** Whether a set of partitions may be a target. A stored holding has three such sets. */
+  fits(target: PartitionSet): boolean {
+    const bytes = encodeHolding({ ...NO_HOLDING, target }).length;
+    return 3 * bytes <= this.#tuning.memberBytesMax + HOLDING_FIXED_BYTES;
+  }
+
+  /** Why the limits forbid a statement of a new member, or one in the place of `old`. */
+  limitError(
+    statement: Statement,
+    old: Member | undefined,
+    hasRoom: boolean,
+  ): GroupError | undefined {
+    const { groupMembersMax, memberBytesMax, membersBytesMax } = this.#tuning;
+    if (old === undefined && (!hasRoom || this.size >= groupMembersMax))
+      return "groupMaxSizeReached";
+    const row = encodeStatement(statement);
+    if (row.length > memberBytesMax) return "messageTooLarge";
+    const added =
+      statedBytes(row, topicsOf(statement)) - (old ? statedBytes(old.row, old.topics) : 0);
+    return added > 0 && this.#totals.bytes + added > membersBytesMax
+      ? "groupMaxSizeReached"
+      : undefined;
+  }
+
+  /** Adds a member, in the place of `old` and with its holding. Returns `old` if that changes nothing. */
+  seat(memberId: string, statement: Statement, old?: Member): Member {
+    const row = encodeStatement(statement);
+    if (old?.memberId === memberId && Buffer.compare(old.row, row) === 0) return old;
+    if (old !== undefined) this.remove(old);
+    const seat: Seat = {
+      holding: NO_HOLDING,
+      holdingRow: encodeHolding(NO_HOLDING),
+      deadlineMs: 0,
+      dueMs: Infinity,
+      isTold: false,
+      searchedId: 0,
+      ...old,
+      memberId,
+      statement,
+      topics: topicsOf(statement),
+      row,
+    };
+    this.#seats.set(memberId, seat);
+    if (statement.instanceId !== undefined) this.#instances.set(statement.instanceId, seat);
+    this.#count(seat, 1);
+    return seat;
+  }
+
+  remove(member: Member): void {
+    const { instanceId } = member.statement;
+    this.#seats.delete(member.memberId);
+    if (instanceId !== undefined) this.#instances.delete(instanceId);
+    this.#count(member, -1);
+  }
+
+  /** Changes what a member holds. */
+  hold(member: Member, change: Partial<Holding>): void {
+    const seat: Seat = member;
+    this.#own(seat, -1);
+    seat.holding = { ...seat.holding, ...change };
+    seat.holdingRow = encodeHolding(seat.holding);
+    this.#own(seat, 1);
+  }
+
+  /**
+   * Takes a member one step towards its target. It stays in its epoch until it has given up what the target lacks.
+   * @param owned What it reports to own. Undefined: it does not say.
+   * @param epochs That of the targets, and the one that the member has sent.
+   */
+  reconcile(
+    member: Member,
+    owned: PartitionSet | undefined,
+    epochs: { readonly target: number; readonly known: number },
+    nowMs: number,
+  ): void {
+    const { assigned, revoking, target, epoch, keptEpoch } = member.holding;
+    const mayOwn = (set: PartitionSet): boolean => set.size > 0 && !owned?.isDisjointFrom(set);
+    if (mayOwn(revoking)) return;
+    const surplus = assigned.difference(target);
+    const kept = assigned.intersection(target);
+    const isRevoking = mayOwn(surplus);
+    const hasGivenUp = revoking.size > 0 || (surplus.size > 0 && !isRevoking);
+    const next = isRevoking
+      ? kept
+      : kept.union(this.free(target)).union(revoking.intersection(target));
+    member.dueMs = isRevoking ? nowMs + member.statement.rebalanceMs : Infinity;
+    member.isTold &&= areSame(next, assigned);
+    if (epoch === epochs.target && !hasGivenUp && areSame(next, assigned)) return;
+    this.hold(member, {
+      assigned: next,
+      revoking: isRevoking ? surplus : NO_PARTITIONS,
+      keptEpoch: hasGivenUp || epoch === 0 ? epochs.target : keptEpoch,
+      ...(!isRevoking && { epoch: epochs.target, knownEpoch: epochs.known }),
+    });
+  }
+
+  #count(member: Member, sign: 1 | -1): void {
+    this.#totals.members += sign;
+    if (member.statement.classic === undefined) this.#totals.consumers += sign;
+    this.#totals.bytes += sign * statedBytes(member.row, member.topics);
+    for (const topic of member.topics) {
+      const subscribers = (this.#subscribers.get(topic) ?? 0) + sign;
+      if (subscribers === 0) this.#subscribers.delete(topic);
+      else this.#subscribers.set(topic, subscribers);
+    }
+    this.#own(member, sign);
+  }
+
+  #own(member: Member, sign: 1 | -1): void {
+    this.#changed();
+    this.#totals.bytes += sign * heldBytes(member);
+    for (const key of member.holding.assigned.union(member.holding.revoking)) {
+      assert(this.#owned.has(key) === sign < 0, "A partition must have one owner");
+      if (sign > 0) this.#owned.add(key);
+      else this.#owned.delete(key);
+    }
+  }
+}

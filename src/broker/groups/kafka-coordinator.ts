@@ -1,0 +1,194 @@
+// All of Kafka's groups, during one time as the leader. Pure, like the groups. A new leader restores them from the log. A group
+// changes to the consumer protocol with the first member that uses it, and back after the last one.
+
+import { fail, type Result } from "../../lib/result.ts";
+import { GROUP_KIND } from "../../model/group-rows.ts";
+import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
+import { ClassicGroup, type Totals } from "./classic-group.ts";
+import type { Candidate } from "./classic-member.ts";
+import type { Answer, GroupError, Joined } from "./classic-protocol.ts";
+import { ConsumerGroup, type ConsumerTuning } from "./consumer-group.ts";
+import {
+  type Allowance,
+  type Beat,
+  type Beaten,
+  EPOCH,
+  isClassicRow,
+  isHoldingRow,
+} from "./consumer-member.ts";
+import { CONSUMER_TYPE } from "./consumer-protocol.ts";
+import type { LoadedGroup } from "./group-store.ts";
+import type { Catalog } from "./partition-sets.ts";
+
+/** A group of either protocol. */
+export type KafkaGroup = ClassicGroup | ConsumerGroup;
+
+/** The assignors of Kafka's clients. Others, like that of Kafka Streams, send their members data that the leader cannot compute. */
+const PLAIN_ASSIGNORS = new Set(["", "range", "roundrobin", "sticky", "cooperative-sticky"]);
+
+/** What the coordinator needs of its surroundings. */
+interface Host {
+  /** Called whenever the image of a group may have changed. */
+  changed(name: string): void;
+  hasPositions(name: string): boolean;
+  readonly catalog: Catalog;
+}
+
+/** Holds the Kafka groups that have members, and for a while those that had some. */
+export class KafkaCoordinator {
+  readonly #tuning: ConsumerTuning;
+  readonly #host: Host;
+  readonly #totals: Totals = { members: 0, consumers: 0, bytes: 0, rebalances: 0 };
+  readonly #active = new Map<string, KafkaGroup>();
+  /**
+   * Oldest first. Tools expect to list and delete a group that has just ended, even if it has committed nothing. A group with
+   * positions stays, so that its generation does.
+   */
+  readonly #vacant = new Map<string, { readonly group: KafkaGroup; readonly untilMs: number }>();
+  #scanMs = 0;
+
+  constructor(tuning: ConsumerTuning, host: Host) {
+    this.#tuning = tuning;
+    this.#host = host;
+  }
+
+  /** As `ClassicGroup.restore`. */
+  restore(loaded: LoadedGroup, nowMs: number): void {
+    const isClassic = loaded.kind === GROUP_KIND.classic;
+    const group = isClassic ? this.#create(loaded.group) : this.#createConsumer(loaded.group);
+    // A change of protocol that is committed in part can leave rows of members that have gone.
+    const members = loaded.members.filter(({ state }) => !isClassic || isClassicRow(state));
+    group.restore({ ...loaded, members }, nowMs);
+    this.#keep(loaded.group, group, nowMs);
+  }
+
+  #keep(name: string, group: KafkaGroup, nowMs: number): void {
+    this.#vacant.delete(name);
+    if (group.isVacant) this.#vacate(name, group, nowMs);
+    else this.#active.set(name, group);
+  }
+
+  #createConsumer(name: string): ConsumerGroup {
+    const host = this.#host;
+    return new ConsumerGroup(this.#tuning, this.#totals, host.catalog, () => host.changed(name));
+  }
+
+  #create(name: string): ClassicGroup {
+    return new ClassicGroup(this.#tuning, this.#totals, () => this.#host.changed(name));
+  }
+
+  #vacate(name: string, group: KafkaGroup, nowMs: number): void {
+    this.#active.delete(name);
+    this.#vacant.delete(name);
+    this.#vacant.set(name, { group, untilMs: nowMs + this.#tuning.emptyGroupMs });
+  }
+
+  get totals(): Readonly<Totals> {
+    return this.#totals;
+  }
+
+  /** Number of groups with members. */
+  get size(): number {
+    return this.#active.size;
+  }
+
+  group(name: string): KafkaGroup | undefined {
+    return this.#active.get(name) ?? this.#vacant.get(name)?.group;
+  }
+
+  names(): readonly string[] {
+    return [...this.#active.keys(), ...this.#vacant.keys()];
+  }
+
+  /** As `ClassicGroup.join`. The first member creates the group. */
+  join(candidate: Candidate, hasRoom: boolean, nowMs: number, answer: Answer<Joined>): void {
+    const name = candidate.group;
+    if (this.group(name)?.isVacant) this.#downgrade(name, nowMs);
+    const known = this.group(name);
+    if (known === undefined && candidate.memberId !== "") {
+      answer(fail("unknownMemberId"));
+      return;
+    }
+    const group = known ?? this.#create(name);
+    group.join(candidate, hasRoom, nowMs, answer);
+    if (group.isVacant) return;
+    this.#vacant.delete(name);
+    this.#active.set(name, group);
+  }
+
+  /** As `ConsumerGroup.beat`. The first member creates the group, or takes it over from the classic protocol. */
+  beat(beat: Beat, allowance: Allowance, nowMs: number): Result<Beaten, GroupError> {
+    const name = beat.group;
+    const known = this.group(name);
+    const isConsumer = known?.type === "consumer";
+    if (!isConsumer && beat.epoch !== EPOCH.join) return fail("unknownMemberId");
+    const group = isConsumer ? known : this.#upgrade(name, known, nowMs);
+    if (group === undefined) return fail("groupIdNotFound");
+    const answer = group.beat(beat, allowance, nowMs);
+    // A refused join leaves no group behind, and no empty one changes its protocol.
+    if (answer.ok || !group.isVacant) this.#keep(name, group, nowMs);
+    return answer;
+  }
+
+  /** Undefined: the members of the classic group are not plain consumers. */
+  #upgrade(name: string, old: ClassicGroup | undefined, nowMs: number): ConsumerGroup | undefined {
+    const members = old?.image()?.members ?? [];
+    const isPlain =
+      old === undefined ||
+      old.state === "Empty" ||
+      (old.protocolType === CONSUMER_TYPE &&
+        PLAIN_ASSIGNORS.has(old.protocol) &&
+        old.members().every(({ topics, assignment }) => topics && !isHoldingRow(assignment)));
+    if (!isPlain) return undefined;
+    old?.end("rebalanceInProgress");
+    const group = this.#createConsumer(name);
+    group.adopt(name, old?.generation ?? 0, members, nowMs);
+    return group;
+  }
+
+  /** Makes a group classic again, if it is ready for that. */
+  #downgrade(name: string, nowMs: number): void {
+    const group = this.group(name);
+    const image = group?.type === "consumer" ? group.classicImage() : undefined;
+    if (image === undefined) return;
+    group?.end("rebalanceInProgress");
+    this.restore({ ...image, topicId: KEYED_NO_TOPIC, group: name, isWhole: true }, nowMs);
+    this.#host.changed(name);
+  }
+
+  /** Forgets a group, if it has no members. */
+  forget(name: string): void {
+    if (this.#active.get(name)?.isVacant) this.#active.delete(name);
+    this.#vacant.delete(name);
+    this.#host.changed(name);
+  }
+
+  /** Forgets a group that has neither members nor positions. */
+  forgetUnused(name: string): void {
+    if (this.group(name)?.isVacant && !this.#host.hasPositions(name)) this.forget(name);
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#scanMs) return;
+    this.#scanMs = nowMs + this.#tuning.sessionScanMs;
+    for (const [name, group] of this.#active) {
+      group.tick(nowMs);
+      if (group.isVacant) this.#vacate(name, group, nowMs);
+      else this.#downgrade(name, nowMs);
+    }
+    let looks = 0;
+    for (const [name, { group, untilMs }] of this.#vacant) {
+      const isOneTooMany = this.#vacant.size > this.#tuning.emptyGroupsMax;
+      if (!isOneTooMany && (untilMs > nowMs || ++looks > this.#tuning.emptyGroupsPerScan)) break;
+      if (isOneTooMany || !this.#host.hasPositions(name)) this.forget(name);
+      else this.#vacate(name, group, nowMs);
+    }
+  }
+
+  /** Forgets all groups, because this node is no longer the leader. Requests that wait get `notCoordinator`. */
+  end(): void {
+    for (const group of this.#active.values()) group.end("notCoordinator");
+    this.#active.clear();
+    this.#vacant.clear();
+  }
+}

@@ -1,0 +1,271 @@
+// Groups of Kafka's consumer protocol with random clients of both protocols, lost answers and changes of leader; and the assignors.
+
+import { expect, test } from "bun:test";
+import { ASSIGNORS, type Subscriber } from "../../../src/broker/groups/assignors.ts";
+import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
+import type { Caller } from "../../../src/broker/groups/classic-protocol.ts";
+import { numberedPartitions } from "../../../src/broker/groups/consumer-member.ts";
+import { assignedTopics, encodeAssignment } from "../../../src/broker/groups/consumer-protocol.ts";
+import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
+import {
+  byTopic,
+  type Catalog,
+  NO_PARTITIONS,
+  type PartitionSet,
+  partitionSetOf,
+} from "../../../src/broker/groups/partition-sets.ts";
+import { isPattern, searchTopics } from "../../../src/broker/groups/topic-patterns.ts";
+import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
+
+const LONG_MS = 1e9;
+const SEEDS = Array.from({ length: 150 }, (_, i) => i + 1);
+
+const uniform = (members: readonly Subscriber[]) =>
+  ASSIGNORS.uniform(members, BROKER_TUNING.assignRoundsMax);
+
+class Client {
+  memberId = "";
+  epoch = 0;
+  isClassic = false;
+  isRunning = false;
+  owned: PartitionSet = NO_PARTITIONS;
+  /** The assignment that it has learned and not yet carried out. */
+  next: PartitionSet | undefined;
+  mustReport = true;
+  phase: "join" | "waiting" | "sync" | "stable" = "join";
+  /** The members to which it assigns partitions, if it leads a classic group. */
+  led: readonly string[] = [];
+
+  get caller(): Caller {
+    return { group: "g", memberId: this.memberId, instanceId: undefined, generation: this.epoch };
+  }
+}
+
+class World {
+  readonly topics = [
+    { id: 1, name: "a", partitions: 5 },
+    { id: 2, name: "b", partitions: 2 },
+  ];
+  readonly catalog: Catalog = {
+    byName: (name) => this.topics.find((topic) => topic.name === name),
+    byId: (id) => this.topics.find((topic) => topic.id === id),
+    after: (id) => this.topics.filter((topic) => topic.id > id),
+  };
+  readonly clients = Array.from({ length: 4 }, () => new Client());
+  coordinator = this.#create();
+  nowMs = 0;
+  #ids = 0;
+
+  #create(): KafkaCoordinator {
+    const tuning = { ...BROKER_TUNING, firstRebalanceMs: 0 };
+    const host = { changed: () => undefined, hasPositions: () => true, catalog: this.catalog };
+    return new KafkaCoordinator(tuning, host);
+  }
+
+  changeLeader(): void {
+    const image = this.coordinator.group("g")?.image();
+    this.coordinator.end();
+    expect(this.coordinator.totals).toMatchObject({ members: 0, bytes: 0 });
+    this.coordinator = this.#create();
+    if (image)
+      this.coordinator.restore({ ...image, topicId: 0, group: "g", isWhole: true }, this.nowMs);
+  }
+
+  toggle(client: Client, isClassic: boolean): void {
+    if (client.phase === "waiting") return;
+    if (client.isRunning) this.coordinator.group("g")?.leave(client.caller, this.nowMs);
+    const memberId = isClassic ? "" : `m${++this.#ids}`;
+    Object.assign(client, new Client(), { isRunning: !client.isRunning, isClassic, memberId });
+  }
+
+  step(client: Client, isLost: boolean): void {
+    this.nowMs += 50;
+    this.coordinator.tick(this.nowMs);
+    if (!client.isRunning) return;
+    if (client.isClassic) this.#stepClassic(client);
+    else this.#beat(client, isLost);
+    const all = this.clients.flatMap(({ owned }) => [...owned]);
+    expect(new Set(all).size).toBe(all.length);
+  }
+
+  /** As Java's consumer: it reports its partitions only after a change or an error. */
+  #beat(client: Client, isLost: boolean): void {
+    if (client.next !== undefined) {
+      client.mustReport ||= client.next.symmetricDifference(client.owned).size > 0;
+      [client.owned, client.next] = [client.next, undefined];
+      return;
+    }
+    const all = {
+      rebalanceMs: LONG_MS,
+      names: ["a"],
+      pattern: "b.*",
+      owned: byTopic(client.owned),
+    };
+    const beat = {
+      ...client.caller,
+      epoch: client.epoch,
+      clientId: "c",
+      clientHost: "h",
+      sessionMs: LONG_MS,
+    };
+    const answer = this.coordinator.beat(
+      { ...beat, ...(client.mustReport && all) },
+      { hasRoom: true, mayMatch: () => true },
+      this.nowMs,
+    );
+    if (!answer.ok) throw new Error(`${client.memberId} got ${answer.error}`);
+    client.mustReport = isLost;
+    if (isLost) return;
+    client.epoch = answer.value.epoch;
+    client.next = answer.value.assignment && partitionSetOf(answer.value.assignment);
+  }
+
+  /** An eager consumer, which gives everything up before it joins. */
+  #stepClassic(client: Client): void {
+    const { phase, caller } = client;
+    const group = this.coordinator.group("g");
+    if (phase === "stable" && group?.heartbeat(caller, this.nowMs) !== undefined)
+      client.phase = "join";
+    if (phase === "join") this.#join(client);
+    if (phase !== "sync") return;
+    client.phase = "waiting";
+    const assignments = client.led.map((memberId, i) => ({
+      memberId,
+      assignment: encodeAssignment(
+        this.topics.map(({ name, partitions }) => ({
+          topic: name,
+          partitions: [...Array(partitions).keys()].filter((one) => one % client.led.length === i),
+        })),
+      ),
+    }));
+    const request = { ...caller, protocolType: undefined, protocol: undefined, assignments };
+    group?.sync(request, this.nowMs, (synced) => {
+      client.phase = synced.ok ? "stable" : "join";
+      if (synced.ok)
+        client.owned = numberedPartitions(
+          assignedTopics(synced.value.assignment) ?? [],
+          this.catalog,
+        );
+    });
+  }
+
+  #join(client: Client): void {
+    [client.phase, client.owned] = ["waiting", NO_PARTITIONS];
+    const candidate = candidateOf({
+      ...client.caller,
+      ...{ freshId: `k${++this.#ids}`, mustRepeat: false, canSkipAssignment: false },
+      ...{ clientId: "c", clientHost: "h", sessionMs: LONG_MS, rebalanceMs: LONG_MS },
+      protocolType: "consumer",
+      protocols: [{ name: "range", metadata: subscriptionOf(["a", "b"]) }],
+    });
+    this.coordinator.join(candidate, true, this.nowMs, (joined) => {
+      client.phase = joined.ok ? "sync" : "join";
+      if (!joined.ok) return;
+      [client.memberId, client.epoch] = [joined.value.memberId, joined.value.generation];
+      client.led = joined.value.members.map(({ memberId }) => memberId);
+    });
+  }
+}
+
+test.each(SEEDS)(
+  "seed %d: no partition has two owners, nobody is fenced, and the group settles",
+  (seed) => {
+    const prng = new Prng(seed);
+    const world = new World();
+    for (let step = 0; step < 300; step++) {
+      const client = world.clients[prng.below(4)]!;
+      if (prng.chance(0.1)) world.toggle(client, prng.chance((seed % 3) / 3));
+      else if (prng.chance(0.05)) world.changeLeader();
+      else if (prng.chance(0.01)) world.topics[0]!.partitions += 1;
+      else world.step(client, prng.chance(0.3));
+    }
+    for (let round = 0; round < 25; round++)
+      for (const client of world.clients) world.step(client, false);
+    const running = world.clients.filter(({ isRunning }) => isRunning);
+    if (running.length === 0) return;
+    const isClassic = running.every((client) => client.isClassic);
+    expect(world.coordinator.group("g")).toMatchObject({
+      state: "Stable",
+      type: isClassic ? "classic" : "consumer",
+    });
+    if (isClassic) return;
+    const sizes = running.map(({ owned }) => owned.size);
+    expect(sizes.reduce((sum, size) => sum + size)).toBe(world.topics[0]!.partitions + 2);
+    expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
+  },
+);
+
+test("the assignors give each partition to one of its subscribers, and uniform leaves nothing to even out", () => {
+  for (const seed of SEEDS) {
+    const prng = new Prng(seed);
+    const all = [1, 2, 3, 4].map((id) => ({ id, name: `t${id}`, partitions: 1 + prng.below(12) }));
+    const members = Array.from({ length: 1 + prng.below(6) }, (_, i) => ({
+      name: `m${i}`,
+      topics: all.filter(() => prng.chance(0.6)),
+      target: NO_PARTITIONS,
+    }));
+    const keysOf = (topics: typeof all) =>
+      partitionSetOf(topics.map(({ id, partitions }) => [id, [...Array(partitions).keys()]]));
+    for (const assign of [uniform, ASSIGNORS.range]) {
+      const targets = assign(members);
+      const wanted = keysOf(members.flatMap(({ topics }) => topics));
+      expect(targets.flatMap((target) => [...target]).sort(), `seed ${seed}`).toEqual(
+        [...wanted].sort(),
+      );
+      expect(targets.every((target, i) => target.isSubsetOf(keysOf(members[i]!.topics)))).toBe(
+        true,
+      );
+    }
+    const targets = uniform(members);
+    for (const full of targets)
+      for (const [i, { size }] of targets.entries())
+        if (size + 2 <= full.size)
+          expect(full.isDisjointFrom(keysOf(members[i]!.topics))).toBe(true);
+    expect(uniform(members.map((one, i) => ({ ...one, target: targets[i]! })))).toEqual(targets);
+  }
+});
+
+test("uniform moves only the share of a new member, and range cuts equal topics alike", () => {
+  const topics = [1, 2].map((id) => ({ id, name: `t${id}`, partitions: 6 }));
+  const members = ["c", "a", "b"].map((name) => ({ name, topics, target: NO_PARTITIONS }));
+  const before = uniform(members.slice(0, 2));
+  const after = uniform(members.map((one, i) => ({ ...one, target: before[i] ?? one.target })));
+  expect(before.map((target, i) => target.intersection(after[i]!).size)).toEqual([4, 4]);
+  const ranges = ASSIGNORS.range(members).map((target) =>
+    byTopic(target).map(([, part]) => part.join()),
+  );
+  expect(ranges).toEqual([
+    ["4,5", "4,5"],
+    ["0,1", "0,1"],
+    ["2,3", "2,3"],
+  ]);
+});
+
+test("a pattern matches whole names, never backtracks, and is limited in size and in the work of one search", () => {
+  const { patternSizeMax, patternStepsMax } = BROKER_TUNING;
+  const isValid = (pattern: string) => isPattern(pattern, patternSizeMax);
+  const search = (pattern: string, topics: ReturnType<typeof named>) =>
+    searchTopics(pattern, topics, patternStepsMax);
+  const named = (names: readonly string[]) =>
+    names.map((name, id) => ({ id, name, partitions: 1 }));
+  expect(search("a.|c", named(["ab", "abc", "c"])).found.map(({ name }) => name)).toEqual([
+    "ab",
+    "c",
+  ]);
+  const long = named(Array(1000).fill("a".repeat(249)));
+  expect(search("(a+)+b", long.slice(0, 1))).toEqual({ found: [], tested: 1 });
+  expect(search("(a?){400}b", long).tested).toBeLessThan(5);
+  expect(isValid("id-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")).toBe(true);
+  for (const pattern of [
+    "(",
+    "(?=a)",
+    "(a)\\1",
+    "(abcdef){1000}",
+    "a{1000}".repeat(5),
+    "\\pL",
+    "é",
+  ])
+    expect(isValid(pattern), pattern).toBe(false);
+});

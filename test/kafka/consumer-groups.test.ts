@@ -142,6 +142,16 @@ test("a pattern matches the topics that the token covers, as they come and go", 
   expect(only(groups)).toMatchObject({ error: CODE.groupAuthorizationFailed, members: [] });
 });
 
+test("a new topic is shared at once among the members whose pattern and token cover it", async () => {
+  using shop = await KafkaClient.connect(await kafkaPort(node), { token: TOKEN });
+  const fields = { names: [], pattern: "late" };
+  await join("late", "scoped", fields, shop);
+  await join("late", "a", fields);
+  const { epoch } = await join("late", "b", fields);
+  await createTopic(node.url, "late", 6);
+  expect(partitionsOf(await beat("late", "b", epoch))).toHaveLength(3);
+});
+
 test("tools and HTTP see the group, which can be deleted once it is empty", async () => {
   const { epoch } = await join("seen", "a", { assignor: "range" });
   await commit("seen", "a", epoch);
@@ -169,6 +179,7 @@ test.each<[Fields, number]>([
   [{ memberId: "" }, CODE.invalidRequest],
   [{ memberId: "m".repeat(256) }, CODE.invalidRequest],
   [{ names: null }, CODE.invalidRequest],
+  [{ rebalanceMs: -1, owned: null }, CODE.unknownMemberId],
   [{ epoch: -2 }, CODE.invalidRequest],
   [{ assignor: "toString" }, CODE.unsupportedAssignor],
   [{ pattern: "(" }, CODE.invalidRegularExpression],

@@ -70,8 +70,9 @@ function uniform(members: readonly Subscriber[], roundsMax: number): readonly Pa
     for (const key of seat.member.target)
       if (seat.topicIds.has(topicOfKey(key))) before.set(key, seat);
   const free: { readonly key: number; readonly readers: readonly Seat[] }[] = [];
+  // Members give up what they got first here: their highest partitions, as in Kafka.
   for (const { topic, readers } of readersOf(seats))
-    for (let partition = 0; partition < topic.partitions; partition++) {
+    for (let partition = topic.partitions - 1; partition >= 0; partition--) {
       const key = partitionKey(topic.id, partition);
       if (before.get(key)?.given.add(key) === undefined) free.push({ key, readers });
     }

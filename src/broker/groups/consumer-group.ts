@@ -241,7 +241,8 @@ export class ConsumerGroup {
     const limit = roster.limitError(statement, old, allowance.hasRoom);
     if (limit !== undefined) return fail(limit);
     const member = this.#seat(beat.memberId, statement, old);
-    member.searchedId = searchedId;
+    Object.assign(member, { searchedId, allowance });
+    if (old !== undefined && member !== old) this.#shareMatches(member, old);
     if (!this.#advance(member, owned, beat.epoch, nowMs)) return fail("groupMaxSizeReached");
     const { epoch, assigned } = member.holding;
     // A client sends all fields after an error, so it may have missed an answer.
@@ -298,6 +299,23 @@ export class ConsumerGroup {
       searchedId: topics[tested - 1]?.id ?? fromId,
       isSearching: tested < topics.length,
     };
+  }
+
+  /** Gives new matches to the other members with the pattern too. The finder would otherwise get all partitions, and revoke most. */
+  #shareMatches({ statement: { pattern, matched } }: Member, old: Member): void {
+    const found = matched.filter((name) => !old.topics.has(name));
+    for (const other of found.length > 0 ? this.#roster.all() : []) {
+      if (other.statement.pattern !== pattern) continue;
+      const added = found.filter(
+        (name) => !other.topics.has(name) && other.allowance?.mayMatch(name),
+      );
+      const statement = {
+        ...other.statement,
+        matched: [...other.statement.matched, ...added].sort(),
+      };
+      if (added.length > 0 && this.#roster.limitError(statement, other, true) === undefined)
+        this.#roster.seat(other.memberId, statement, other);
+    }
   }
 
   #seat(memberId: string, statement: Statement, old: Member | undefined): Member {

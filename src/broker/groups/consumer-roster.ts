@@ -7,6 +7,7 @@ import { assert } from "../../lib/assert.ts";
 import type { ClassicTuning, Totals } from "./classic-group.ts";
 import type { GroupError, Identity } from "./classic-protocol.ts";
 import {
+  type Allowance,
   encodeHolding,
   encodeStatement,
   type Holding,
@@ -31,6 +32,8 @@ export interface Member {
   isTold: boolean;
   /** The id of the last topic that its pattern was tested on. */
   searchedId: number;
+  /** That of its last heartbeat to this leader. */
+  allowance?: Allowance;
 }
 
 type Seat = { -readonly [Name in keyof Member]: Member[Name] };

@@ -68,7 +68,7 @@ const heartbeat = struct({
 
 /** What is wrong with a heartbeat, whatever the state of its group. */
 function flawOf(request: ValueOf<typeof heartbeat>, version: number): string | undefined {
-  const { memberId, epoch, instanceId, rackId, rebalanceMs, names, pattern, owned } = request;
+  const { memberId, epoch, instanceId, rackId, rebalanceMs, names, pattern } = request;
   if (request.group === "" || instanceId === "" || rackId === "")
     return "The ids of the group, the instance and the rack must not be empty";
   const needsId = version > 0 || epoch !== EPOCH.join;
@@ -76,10 +76,10 @@ function flawOf(request: ValueOf<typeof heartbeat>, version: number): string | u
     return `The member id must have 1 to ${MEMBER_ID_BYTES_MAX} bytes`;
   if (epoch < EPOCH.away || (epoch === EPOCH.away && instanceId === null))
     return `This member cannot have epoch ${epoch}`;
-  const isComplete = rebalanceMs >= 0 && (names ?? pattern) !== null && owned?.length === 0;
-  return epoch !== EPOCH.join || isComplete
-    ? undefined
-    : "A member must join with a rebalance timeout, a subscription and an empty list of partitions";
+  const isFull = rebalanceMs >= 0;
+  return epoch === EPOCH.join && isFull && (names ?? pattern) === null
+    ? "A member must join with a subscription"
+    : undefined;
 }
 
 /** Deleted topics count too: a member owns their partitions until it has given them up. */
@@ -111,6 +111,12 @@ export const CONSUMER_GROUP_HEARTBEAT = api({
     const flaw = flawOf(request, call.version);
     if (flaw !== undefined) return { error: CODE.invalidRequest, message: flaw };
     const { assignor, rebalanceMs, owned } = request;
+    // librdkafka sends such a join when it subscribes during its leave. This error makes it join properly; Kafka's would end it.
+    if (request.epoch === EPOCH.join && (rebalanceMs < 0 || owned?.length !== 0))
+      return {
+        error: CODE.unknownMemberId,
+        message: "A member must join with a rebalance timeout and an empty list of partitions",
+      };
     if (assignor !== null && !isAssignor(assignor))
       return { error: CODE.unsupportedAssignor, message: "The assignors are uniform and range" };
     const memberId = request.memberId || crypto.randomUUID();

@@ -35,12 +35,15 @@ interface Test {
 }
 
 function listed(): readonly Test[] {
-  const lines = readFileSync(join(import.meta.dir, "tests.txt"), "utf8").matchAll(
-    /^(\w+): (.*)$/gm,
+  const text = readFileSync(join(import.meta.dir, "tests.txt"), "utf8");
+  const classicOnly = [...text.matchAll(/^- (.*)$/gm)].flatMap(([, names = ""]) =>
+    names.split(" "),
   );
-  return [...lines].flatMap(([, set = "", names = ""]) =>
-    names.split(" ").map((name) => ({ set, name })),
-  );
+  return [...text.matchAll(/^(\w+): (.*)$/gm)]
+    .flatMap(([, set = "", names = ""]) => names.split(" ").map((name) => ({ set, name })))
+    .filter(
+      ({ set, name }) => values.protocol === "classic" || !classicOnly.includes(`${set}/${name}`),
+    );
 }
 
 /** The tests that an argument stands for. A test need not be in the list. */

@@ -68,7 +68,7 @@ test("a partition moves once its owner has given it up, also across a kill, and 
   const second = await join("g", "b");
   expect(partitionsOf(second)).toEqual([]);
   const revoking = await beat("g", "a", first.epoch);
-  expect([revoking.epoch, partitionsOf(revoking)]).toEqual([first.epoch, [1]]);
+  expect([revoking.epoch, partitionsOf(revoking)]).toEqual([first.epoch, [0]]);
 
   await node.kill("SIGKILL");
   await start();
@@ -79,7 +79,7 @@ test("a partition moves once its owner has given it up, also across a kill, and 
   // The second request is that of a client that has missed the answer.
   for (const _ of [1, 2])
     expect((await beat("g", "a", first.epoch, { owned })).epoch).toBe(second.epoch);
-  expect(partitionsOf(await beat("g", "b", second.epoch))).toEqual([0]);
+  expect(partitionsOf(await beat("g", "b", second.epoch))).toEqual([1]);
   expect(await described("g")).toMatchObject({ state: "Stable", assignor: "uniform" });
 
   expect(await commit("g", "a", first.epoch)).toBe(CODE.staleMemberEpoch);

@@ -14,6 +14,8 @@ type AnyApi = Api<unknown, unknown, ConnectionCall>;
 
 /** Kafka's features, and the feature level of the log from which clients may use each. */
 const FEATURES = [
+  // Tools read a broker's release from this. 25 is Kafka 4.0, the first with `transaction.version` 2.
+  { name: "metadata.version", version: 25, level: FEATURE.loggedTransactions },
   { name: "transaction.version", version: 2, level: FEATURE.loggedTransactions },
   { name: "group.version", version: 1, level: FEATURE.storedGroups },
 ];

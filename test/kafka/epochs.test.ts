@@ -6,6 +6,8 @@ import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
 import { CODE } from "../../src/kafka/codes.ts";
 import { OFFSET_FOR_LEADER_EPOCH } from "../../src/kafka/epoch-ends.ts";
 import { FETCH } from "../../src/kafka/fetch.ts";
+import { LIST_GROUPS } from "../../src/kafka/groups/directory.ts";
+import { OFFSET_COMMIT, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
 import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
@@ -96,6 +98,22 @@ test("an earlier epoch is fenced and ends at the present end, and a foreign one 
     expect(listed).toMatchObject({ error: 0, offset: 2, leaderEpoch: present });
     expect(ended).toMatchObject({ error: 0, epoch: old, endOffset: 2 });
   }
+});
+
+test("a position reads back as it was committed, but without an epoch that no leader has had", async () => {
+  const [name, group] = ["positions", "simple"];
+  await create(name);
+  const present = await epochOf(name);
+  for (const [nextOffset, given, leaderEpoch] of [
+    [2 ** 63, present, present],
+    [1, present + 1, -1],
+  ]) {
+    const topics = [{ name, partitions: [{ nextOffset, leaderEpoch: given }] }];
+    await client.ask(OFFSET_COMMIT, { group, topics });
+    const position = partOf(await client.ask(OFFSET_FETCH, { group, topics: null }, 7));
+    expect(position).toMatchObject({ nextOffset, leaderEpoch });
+  }
+  expect(only((await client.ask(LIST_GROUPS, {})).groups).protocolType).toBe("");
 });
 
 test("below feature level 4 there is no epoch, and none is refused", async () => {

@@ -37,11 +37,11 @@ export const operationsOf = ({ grant }: Call, isWanted: boolean): number =>
     ? OPERATIONS.reduce((bits, [access, bit]) => (grant.allows(access) ? bits | bit : bits), 0)
     : NO_OPERATIONS;
 
-/** A group that has only positions is an empty classic group of consumers. */
+/** A group that has only positions is an empty classic group without a protocol, which Java calls simple. */
 const summaryOf = (group: GroupView | undefined) => ({
   kind: group?.type ?? "classic",
   state: group?.state ?? "Empty",
-  protocolType: group?.protocolType || CONSUMER_TYPE,
+  protocolType: group === undefined ? "" : group.protocolType || CONSUMER_TYPE,
 });
 
 /** The names of the groups with a position in a topic that the client's token covers. Other requests run between the steps. */

@@ -4,6 +4,7 @@ import type { GroupError, Position, TransactionError } from "../../broker/mod.ts
 import { fail, type Result } from "../../lib/result.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
+import { leaderEpochOf } from "../epochs.ts";
 import {
   bool,
   int16,
@@ -135,12 +136,25 @@ const positions = listOf({
   }),
 });
 
+/**
+ * A position as clients see it. A consumer would wait for ever for the leader of an epoch that was copied from another
+ * cluster, so that is left out. The highest stored offset stands for Java's `Long.MAX_VALUE`.
+ */
+const shownAt =
+  (epoch: number) =>
+  (position: Position): Position => ({
+    ...position,
+    nextOffset: position.nextOffset >= Number.MAX_SAFE_INTEGER ? 2 ** 63 : position.nextOffset,
+    leaderEpoch: epoch >= 0 && position.leaderEpoch > epoch ? -1 : position.leaderEpoch,
+  });
+
 /** The positions of a group in the wanted partitions; with null, all that the client's token covers. */
 function positionsOf({ broker, grant }: Call, group: string, topics: ValueOf<typeof wanted>) {
+  const shown = shownAt(leaderEpochOf(broker));
   if (topics === null) {
     const all = broker.kafkaGroups.positions(group).filter(({ topic }) => grant.covers(topic));
     return Array.from(
-      Map.groupBy(all, ({ topic }) => topic),
+      Map.groupBy(all.map(shown), ({ topic }) => topic),
       ([name, partitions]) => ({ name, partitions }),
     );
   }
@@ -150,7 +164,7 @@ function positionsOf({ broker, grant }: Call, group: string, topics: ValueOf<typ
       return refusedTopic({ name, partitions }, CODE.topicAuthorizationFailed);
     const stored =
       known.get(name) ??
-      new Map(broker.kafkaGroups.positions(group, name).map((one) => [one.partition, one]));
+      new Map(broker.kafkaGroups.positions(group, name).map((one) => [one.partition, shown(one)]));
     known.set(name, stored);
     return {
       name,

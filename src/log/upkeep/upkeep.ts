@@ -296,8 +296,9 @@ export class Upkeep {
     if (this.space.freeBytes < this.#limits.segmentBytes) return;
     this.manifest.retry();
     this.#prepareSpare();
-    this.#derive(Math.min(appliedIndex, syncedIndex));
+    // A merge begins only between two derivations, and under steady writes the next of those is always due.
     this.#merge();
+    this.#derive(Math.min(appliedIndex, syncedIndex));
   }
 
   /** Starts a background check of the free disk space. */

@@ -110,3 +110,25 @@ test("neighbouring small archives are merged", () => {
   expect(archives).toBeLessThan(8);
   expect(node.texts(kept)).toEqual(Array.from({ length: 24 }, (_, i) => `kept ${i}`));
 });
+
+test("deltas are merged although some segment always waits for its own", () => {
+  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 15, mergeDeltasMax: 2 };
+  const node = SimNode.ready(simDisk(), { limits });
+  const topic = node.topic("t");
+  const { disk } = node;
+  const run = disk.run.bind(disk);
+  const held: (() => void)[] = [];
+  let merges = 0;
+  disk.run = (job, token) => {
+    merges += Number(job.kind === "merge_base");
+    if (job.kind === "derive_segment") held.push(() => run(job, token));
+    else run(job, token);
+  };
+
+  for (let i = 0; i < 20; i++) {
+    for (const _ of [1, 2]) node.produce(topic, "x".repeat(20_000));
+    held.shift()?.();
+  }
+
+  expect(merges).toBeGreaterThan(0);
+});

@@ -574,7 +574,8 @@ export class Clients {
             returnedAt: trace.step,
             from: offset,
             startOffset,
-            nextOffset,
+            // A read that has waited may get records that were committed meanwhile.
+            nextOffset: Math.max(nextOffset, offset + records.length),
             records,
             source: node.id,
           });

@@ -112,7 +112,7 @@ test("neighbouring small archives are merged", () => {
 });
 
 test("deltas are merged although some segment always waits for its own", () => {
-  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 15, mergeDeltasMax: 2 };
+  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 15, mergeDeltasMax: 2, underivedMax: 99 };
   const node = SimNode.ready(simDisk(), { limits });
   const topic = node.topic("t");
   const { disk } = node;
@@ -126,8 +126,8 @@ test("deltas are merged although some segment always waits for its own", () => {
   };
 
   for (let i = 0; i < 20; i++) {
-    for (const _ of [1, 2]) node.produce(topic, "x".repeat(20_000));
-    held.shift()?.();
+    node.produce(topic, "x".repeat(20_000));
+    if (i > 1) held.shift()?.();
   }
 
   expect(merges).toBeGreaterThan(0);

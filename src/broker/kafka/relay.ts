@@ -11,6 +11,8 @@ type Handler = (request: RelayedRequest) => Promise<string | undefined>;
 interface Asked {
   readonly leaderId: string;
   readonly term: number;
+  /** Every new connection with the leader, in either direction, has another one. */
+  readonly hello: unknown;
   readonly end: (reply: string | undefined) => void;
 }
 
@@ -41,7 +43,7 @@ export class Relay {
     if (leaderId === undefined || leaderId === self.nodeId) return undefined;
     // The time keeps a reply to an earlier run of this node from matching.
     const id = `${clock.wallMs()}-${this.#count++}`;
-    this.#asked.set(id, { leaderId, term, end });
+    this.#asked.set(id, { leaderId, term, hello: consensus.transport.link(leaderId).hello, end });
     consensus.sendControl(leaderId, { kind: "kafkaRequest", id, term, request });
     return () => this.#asked.delete(id);
   }
@@ -65,8 +67,11 @@ export class Relay {
 
   tick(): void {
     const { raft, transport } = this.#replica.consensus;
-    for (const [id, { leaderId, term }] of this.#asked)
-      if (term !== raft.term || !transport.link(leaderId).isConnected) this.#end(id, undefined);
+    for (const [id, { leaderId, term, hello }] of this.#asked) {
+      // The request or its reply may have been lost with a connection.
+      const link = transport.link(leaderId);
+      if (term !== raft.term || !link.isConnected || link.hello !== hello) this.#end(id, undefined);
+    }
   }
 
   #end(id: string, reply: string | undefined): void {

@@ -246,6 +246,7 @@ export class KafkaTransactions {
       if (state === undefined || !mayUse(sender, state)) return held;
       const isOwnEnd = isSame(sender, state.replaced) && state.phase !== "none";
       if (isOwnEnd && isCommit === (state.phase === "committed")) return ended(state);
+      if (isOwnEnd && state.phase !== "open") return fail("invalidTransactionState");
       // A stream processor repeats its last commit after a recovery. The reply must not hand it its successor's epoch.
       return isCommit && isSame(sender, state.committed) ? ended(sender) : held;
     });

@@ -20,10 +20,12 @@ import {
 import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
 import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
 import { METADATA } from "../../../src/kafka/metadata.ts";
-import { INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
+import { PRODUCE } from "../../../src/kafka/produce.ts";
+import { END_TXN, INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasJava } from "../../support/java.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
+import { encodeBatch } from "../../support/kafka-batch.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
@@ -305,6 +307,60 @@ const SCENARIOS: Record<string, Scenario> = {
       await send(2, ONE),
     ];
   },
+  "a commit, and an abort with the same epoch": async ({ client, producer }) => {
+    const { sender, send, end } = await producer(true);
+    await patiently(() => send(0, ONE));
+    const abort = { ...sender, isCommit: false };
+    return [
+      await end(true),
+      await patiently(async () => (await client.ask(END_TXN, abort, 5)).error),
+    ];
+  },
+  "a commit that a fenced producer repeats": async ({ producer }) => {
+    const { open, end } = await producer(false);
+    await open();
+    await end(true);
+    await patiently(() => end(true));
+    await producer(false);
+    return end(true);
+  },
+  "a batch outside a transaction, in Produce 11": async ({ client, name, producer }) => {
+    const records = encodeBatch(ONE, {
+      ...(await producer(false)).sender,
+      sequence: 0,
+      attributes: 16,
+    });
+    const topics = [{ name, partitions: [{ index: 0, records }] }];
+    const reply = await client.ask(
+      PRODUCE,
+      { transactionalId: name, acks: -1, timeoutMs: 60_000, topics },
+      11,
+    );
+    return only(only(reply.topics).partitions).error;
+  },
+  "a commit with an epoch that no leader has had": async ({ client, name, committed }) => {
+    const topics = [{ name, partitions: [{ partition: 0, nextOffset: 1, leaderEpoch: 77 }] }];
+    await client.ask(OFFSET_COMMIT, { group: name, topics }, 8);
+    const { groups } = await client.ask(
+      OFFSET_FETCH,
+      { groups: [{ group: name, topics: null }] },
+      8,
+    );
+    return [await committed(), only(only(only(groups).topics).partitions).leaderEpoch];
+  },
+  "a member's commit for an unknown group, in OffsetCommit 9": async ({ client, name }) => {
+    const topics = [{ name, partitions: [{ partition: 0, nextOffset: 1 }] }];
+    const reply = await client.ask(
+      OFFSET_COMMIT,
+      { group: name, generation: 1, memberId: "m", topics },
+      9,
+    );
+    return only(only(reply.topics).partitions).error;
+  },
+  "an empty and a very long name of a group": async ({ commit }) => [
+    await commit(1, { group: "" }),
+    await commit(1, { group: "g".repeat(300) }),
+  ],
   "the end after a commit": async ({ producer, offsetAt }) => {
     const { send, end } = await producer(true);
     await patiently(() => send(0, ONE));
@@ -326,6 +382,16 @@ const SCENARIOS: Record<string, Scenario> = {
 };
 
 const ACCEPTED: Record<string, string> = {
+  "a commit that a fenced producer repeats":
+    "It succeeds, because Flink repeats its last commit after a recovery.",
+  "a batch outside a transaction, in Produce 11":
+    "Error 48 as in earlier versions, not 120. Only a faulty client gets either.",
+  "a commit with an epoch that no leader has had":
+    "It reads back as -1. A consumer would wait for ever for an epoch that was copied from Kafka.",
+  "a member's commit for an unknown group, in OffsetCommit 9":
+    "Error 25 as in earlier versions, not 69. The member joins again.",
+  "an empty and a very long name of a group":
+    "Groups are shared with HTTP, where a name is part of a path.",
   "the end after a commit": "No marker takes an offset.",
   "read_uncommitted beside an open transaction": "No reader sees a record that may be aborted.",
   "a plain commit between a transaction's position and its end":

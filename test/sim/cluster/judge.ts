@@ -11,6 +11,8 @@ import { copiesOf } from "./queues.ts";
 import { checkedRead } from "./readable.ts";
 import type { ClusterWorld } from "./world.ts";
 
+const READ_ATTEMPTS = 5;
+
 /** Checks that a cluster simulation kept all acknowledged writes, and that the clients' history is linearizable. */
 export function judge(world: ClusterWorld): void {
   for (const produce of world.clients.produces) produce.checkStored();
@@ -93,7 +95,7 @@ function readWhole(
   const where = `${topicId}/${partition} at ${node.id}`;
   // The log may grow during the read, because a request with an unknown outcome may still take effect.
   const { lastIndex } = world.ledger;
-  for (let offset = known.floor; offset < known.records.length; ) {
+  for (let offset = known.floor, failures = 0; offset < known.records.length; ) {
     const { broker } = node;
     if (broker === undefined || world.ledger.lastIndex !== lastIndex) return false;
     const request = { topicId, partition, offset, maxRecords: 1000, maxBytes: 1 << 18 };
@@ -111,7 +113,10 @@ function readWhole(
       node,
       reading instanceof Promise ? reading.then(take) : take(reading),
     );
-    if (records === undefined) return false;
+    // A read from the bucket may time out, and then goes on for the next attempt. Among hundreds, some always do.
+    failures = records === undefined ? failures + 1 : 0;
+    if (failures >= READ_ATTEMPTS) return false;
+    if (records === undefined) continue;
     claim(records.length > 0, `${where} ends at ${offset} of ${known.records.length}`);
     offset += records.length;
   }

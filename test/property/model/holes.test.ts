@@ -91,6 +91,7 @@ test("a limit of records counts no holes", async () => {
       const held = {
         partition,
         broker: { topicSettings: () => ({ mayHaveHoles: true }) },
+        recordCount: (_: number, from: number, to: number) => to - from,
         read: ({ partition: at }: { partition: number }) => ({
           slices: slices.slice(at, at + 1),
           ...partition(at),

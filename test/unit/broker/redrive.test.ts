@@ -31,10 +31,12 @@ function addQueue({ node }: Jobs, topic: string, group: string, deadLetter = "")
   return { topic, group };
 }
 
-const recordAt = ({ node }: Jobs, topic: string, offset: number) =>
-  node.wait(
+const recordAt = ({ node }: Jobs, topic: string, offset: number) => {
+  const { key, headers, value, isNull, eventTimeMs } = node.wait(
     readRecord((asked) => node.broker.read(asked), node.broker.topic(topic)!.id, 0, offset),
-  );
+  )!;
+  return { key, headers, value, isNull, eventTimeMs };
+};
 
 const deleteAll = ({ node }: Jobs) =>
   node.good(node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1e6 }));

@@ -14,7 +14,8 @@ function callOn(broker: BrokerApi) {
     broker,
     grant: { allows: () => true, covers: () => true },
     signal: new AbortController().signal,
-    serving: { deadlines: { bound: (write: unknown) => write } },
+    version: 6,
+    serving: { config: { writeTimeoutMs: 5000 }, deadlines: { bound: (write: unknown) => write } },
   };
   return call as unknown as Call;
 }

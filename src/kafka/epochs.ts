@@ -1,4 +1,4 @@
-// Leader epochs. The epoch of every partition is the Raft term. Clients see only committed records, which no later leader
+// Leader epochs. The epoch of every partition follows the Raft term. Clients see only committed records, which no later leader
 // lacks, so the node needs no history of epochs: each ends at the partition's present end.
 
 import type { BrokerApi } from "../broker/mod.ts";
@@ -10,13 +10,16 @@ import { putInt32 } from "./wire/writer.ts";
 /** Stands for an epoch that is not known. */
 export const NO_EPOCH = -1;
 
+/** Added to the term, so that the epochs of offsets that were copied from Kafka count as earlier ones. */
+const EPOCH_BASE = 1_000_000;
+
 /** The present epoch. A candidate shows none: clients would wait for a leader of its term, which may never have one. */
 export function leaderEpochOf(broker: BrokerApi): number {
   const { hasLeader, term } = broker.status();
-  return hasLeader && broker.featureLevel >= FEATURE.leaderEpochs ? term : NO_EPOCH;
+  return hasLeader && broker.featureLevel >= FEATURE.leaderEpochs ? EPOCH_BASE + term : NO_EPOCH;
 }
 
-/** Whether a client knows only an earlier leader. Terms begin at 1, so a client that sends 0 knows none. */
+/** Whether a client knows only an earlier leader. A client that sends 0 knows none. */
 export const isFenced = (broker: BrokerApi, epoch: number): boolean =>
   epoch > 0 && epoch < leaderEpochOf(broker);
 

@@ -250,11 +250,11 @@ test("positions survive kill -9 and a backup exactly as they were sent", async (
   ) as [string, string, string];
   const note = {
     metadata: Buffer.from(Array.from({ length: 4096 }, (_, i) => i % 256)),
-    leaderEpoch: 1,
+    leaderEpoch: 7,
   };
   const expectKept = async ({ client, http }: Awaited<ReturnType<typeof start>>): Promise<void> => {
     const { metadata, ...position } = await fetchPosition(client, "g");
-    expect(position).toMatchObject({ nextOffset: 2 ** 40, leaderEpoch: 1 });
+    expect(position).toMatchObject({ nextOffset: 2 ** 40, leaderEpoch: 7 });
     expect(metadata?.toHex()).toBe(note.metadata.toHex());
     const all = await client.ask(OFFSET_FETCH, { group: "g", topics: null }, 2);
     expect(all.topics.map(({ name, partitions }) => [name, only(partitions).nextOffset])).toEqual([

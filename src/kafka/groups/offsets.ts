@@ -137,8 +137,8 @@ const positions = listOf({
 });
 
 /**
- * A position as clients see it. A consumer would wait for ever for the leader of an epoch that was copied from another
- * cluster, so that is left out. The highest stored offset stands for Java's `Long.MAX_VALUE`.
+ * A position as clients see it. A consumer would wait for ever for the leader of an epoch from before a
+ * restore, so that is left out. The highest stored offset stands for Java's `Long.MAX_VALUE`.
  */
 const shownAt =
   (epoch: number) =>

@@ -339,7 +339,9 @@ const SCENARIOS: Record<string, Scenario> = {
     return only(only(reply.topics).partitions).error;
   },
   "a commit with an epoch that no leader has had": async ({ client, name, committed }) => {
-    const topics = [{ name, partitions: [{ partition: 0, nextOffset: 1, leaderEpoch: 77 }] }];
+    const topics = [
+      { name, partitions: [{ partition: 0, nextOffset: 1, leaderEpoch: 2_000_000 }] },
+    ];
     await client.ask(OFFSET_COMMIT, { group: name, topics }, 8);
     const { groups } = await client.ask(
       OFFSET_FETCH,
@@ -387,7 +389,7 @@ const ACCEPTED: Record<string, string> = {
   "a batch outside a transaction, in Produce 11":
     "Error 48 as in earlier versions, not 120. Only a faulty client gets either.",
   "a commit with an epoch that no leader has had":
-    "It reads back as -1. A consumer would wait for ever for an epoch that was copied from Kafka.",
+    "It reads back as -1. A consumer would wait for ever for an epoch from before a restore.",
   "a member's commit for an unknown group, in OffsetCommit 9":
     "Error 25 as in earlier versions, not 69. The member joins again.",
   "an empty and a very long name of a group":

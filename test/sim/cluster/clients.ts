@@ -575,7 +575,7 @@ export class Clients {
             from: offset,
             startOffset,
             // A read that has waited may get records that were committed meanwhile.
-            nextOffset: Math.max(nextOffset, offset + records.length),
+            nextOffset: Math.max(nextOffset, records.length > 0 ? offset + records.length : 0),
             records,
             source: node.id,
           });

@@ -109,7 +109,7 @@ describe.each([false, true])("with transaction.version 2: %p", (isVersionTwo) =>
 
   test("a repeated batch is stored once, and none takes the place of a refused one", async () => {
     const { p, name } = await begin("order");
-    expect(await p.send(0, [{ value: randomBytes(2 << 20) }])).toBe(CODE.messageTooLarge);
+    expect(await p.send(0, [{ value: randomBytes(17 << 20) }])).toBe(CODE.messageTooLarge);
     expect(await p.send(1, "b")).toBe(CODE.outOfOrderSequence);
     expect([await p.send(0, "a"), await p.send(1, "b")]).toEqual([0, 0]);
     expect(await p.write(0, "a")).toMatchObject({ error: 0, offset: 0 });

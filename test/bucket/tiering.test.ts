@@ -72,7 +72,21 @@ async function expectHistory({ url }: ClusterNode): Promise<void> {
 
 async function expectNearBudget(nodes: readonly ClusterNode[]): Promise<void> {
   const isNear = (node: ClusterNode): boolean => diskBytes(node) <= LOCAL_BYTES + SPARE_BYTES;
-  await waitUntil("the disks are near their budget", () => nodes.every(isNear), 120_000);
+  try {
+    await waitUntil("the disks are near their budget", () => nodes.every(isNear), 120_000);
+  } catch (error) {
+    for (const node of nodes) {
+      const metrics = await (await node.ask("/metrics")).text();
+      const events = node.lines.filter(({ event }) => event !== "slow_turn").slice(-15);
+      console.log(
+        node.id,
+        diskBytes(node),
+        metrics.match(/^ayder_(log|bucket|backup)_.*/gm),
+        events,
+      );
+    }
+    throw error;
+  }
 }
 
 /** A backup in a file lacks the packed records, and every command that reads it says so. */

@@ -146,7 +146,7 @@ const inTopic = (partition: object) => ({
 const kafkaFetch = (offset: number, minBytes = 1): Ask =>
   kafka(
     FETCH,
-    { sessionId: 0, waitMs: 50, minBytes, maxBytes: 999, ...inTopic({ offset, maxBytes: 999 }) },
+    { sessionId: 0, waitMs: 2000, minBytes, maxBytes: 999, ...inTopic({ offset, maxBytes: 999 }) },
     ({ records = new Uint8Array(0) }) =>
       decodeBatches(records).length === 0 ? "" : valuesIn(Buffer.from(records).toString()),
   );

@@ -58,8 +58,6 @@ export async function waitForBytes(
       countedTo[i] = one.nextOffset;
       hasCounted = true;
     }
-    // The read reports a topic that was replaced during the count. A new look would find its successor.
-    if (hasCounted && wanted.some(({ topic }) => topic.refusal !== undefined)) return wanted;
     // Records may have come during the count.
     if (hasCounted) continue;
     const waited = await longPolls.wait(call.signal, leftMs, (wake) => watch(call, wanted, wake));

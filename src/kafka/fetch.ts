@@ -2,13 +2,13 @@
 
 import { limits } from "../config/mod.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
-import { ColdPartitions, type Held, Overtaken } from "../serving/mod.ts";
+import { ColdPartitions, type Held, type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
 import { type Found, isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
-import { confirmLead, locate } from "./locate.ts";
+import { confirmLead, failed, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
 import {
   bytes,
@@ -105,6 +105,17 @@ const wantedOf = (call: Call, { topics }: Request): Wanted[] =>
       };
     }),
   );
+
+/** Returns a function that finds a request's partitions anew. A topic that is created again during the request is not its topic. */
+function lookFor(call: Call, request: Request): () => Wanted[] {
+  const first: (HeldTopic | undefined)[] = [];
+  return () =>
+    wantedOf(call, request).map((one, i) => {
+      first[i] ??= one.topic;
+      const refusal = one.topic && first[i]?.refusal;
+      return refusal === undefined ? one : { ...one, ...failed(codeOf(refusal)), count: 0 };
+    });
+}
 
 /** About how many bytes a partition has from the wanted offset on. */
 const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =>
@@ -211,7 +222,7 @@ function knowsLaterLeader({ broker }: Call, { topics }: Request): boolean {
 
 async function partitionsOf(call: Call, request: Request): Promise<PartitionReply[]> {
   const untilMs = performance.now() + Math.min(request.waitMs, limits.LONG_POLL_MS_MAX);
-  const look = (): Wanted[] => wantedOf(call, request);
+  const look = lookFor(call, request);
   if (knowsLaterLeader(call, request) && !(await confirmLead(call)))
     return look().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
   let wanted = await waitForBytes(call, look, request.minBytes, untilMs);

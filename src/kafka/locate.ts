@@ -21,7 +21,8 @@ export interface Located {
   readonly bytes: number;
 }
 
-const failed = (error: number): Located => ({
+/** A partition that cannot be read. */
+export const failed = (error: number): Located => ({
   error,
   topic: undefined,
   startOffset: -1,

@@ -261,6 +261,18 @@ for (const [name, waits, ask, ...answers] of TABLE)
         expect(scene.serving.longPolls.polls).toBe(0);
       });
 
+test("a waiting Fetch that wakes only when its topic's successor has records gets none of them", async () => {
+  await using scene = await startScene();
+  const { serving, cluster, broker, fill } = scene;
+  serving.longPolls.wait = async () => {
+    cluster.good(broker.deleteTopic(broker.topic("t")!));
+    fill("t", "new", "new", "new");
+    return { ok: true, value: undefined };
+  };
+
+  expect(await kafkaFetch(2)(scene)).toBe("unknownTopicOrPartition");
+});
+
 test("a Fetch that has waited leaves no listener on its connection, and no reader in the broker", async () => {
   await using scene = await startScene();
   const listeners = new Set<unknown>();

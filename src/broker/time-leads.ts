@@ -13,6 +13,7 @@ import {
   LEAD_MS_MIN,
   NO_KEY,
 } from "../model/keyed-commands.ts";
+import { EVENT_TIME_MS_MAX } from "../model/record.ts";
 import type { Pending, Replica } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 
@@ -60,6 +61,11 @@ export class TimeLeads {
       return refuse(
         "event_time_ahead",
         `The event time ${latestMs} is ${latestMs - clockMs} ms ahead of the cluster's clock: message.timestamp.after.max.ms is ${aheadMsMax}`,
+      );
+    if (latestMs > EVENT_TIME_MS_MAX)
+      return refuse(
+        "event_time_ahead",
+        `The event time is ${latestMs}: the limit is ${EVENT_TIME_MS_MAX}`,
       );
     if (earliestMs < -1 && !isExact)
       return refuse(

@@ -93,7 +93,7 @@ function* linesOf(records: SalvagedRecords): Generator<string> {
       partition,
       offset: cursor.offset,
       timestamp_ms: cursor.timestampMs,
-      ...(eventTimeMs >= 0 && { event_time_ms: eventTimeMs }),
+      ...(eventTimeMs !== -1 && { event_time_ms: eventTimeMs }),
       ...(keyStart >= 0 && textOrBase64("key", bytes.subarray(keyStart, keyEnd))),
       ...(headersStart >= 0 && headerMembersOf(cursor)),
       ...(cursor.isNull

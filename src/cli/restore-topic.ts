@@ -285,7 +285,7 @@ class Target {
       partition: record.partition,
       ...(record.key !== undefined && { key_b64: record.key.toBase64() }),
       ...(record.headers.length > 0 && headersOf(record)),
-      ...(record.eventTimeMs >= 0 && { event_time_ms: record.eventTimeMs }),
+      ...(record.eventTimeMs !== -1 && { event_time_ms: record.eventTimeMs }),
       value_b64: base64Of(record),
     }));
     const [{ partition, nextOffset }] = batch as [NextRecord, ...NextRecord[]];
@@ -302,7 +302,7 @@ class Target {
   /** Restores a large record in a request of its own. */
   async #storeAlone(record: NextRecord): Promise<void> {
     const { partition, key, value, eventTimeMs, nextOffset } = record;
-    const timed = eventTimeMs < 0 ? "" : `&event_time_ms=${eventTimeMs}`;
+    const timed = eventTimeMs === -1 ? "" : `&event_time_ms=${eventTimeMs}`;
     const keyed = key === undefined ? "" : `&key=${percentEncoded(key)}`;
     const path = `/broker/topics/${this.#topic}/produce?partition=${partition}&expected_offset=${nextOffset}&idempotency_key=${repeatKey(this.#topicId, partition, nextOffset)}${keyed}${timed}`;
     await this.#ask(

@@ -36,6 +36,10 @@ export const EVENT_TIME_BYTES = 6;
 /** The latest event time that a record can hold. Its negative is the earliest. */
 export const EVENT_TIME_MS_MAX = 2 ** 47 - 1;
 
+/** Whether a whole number is too early for an event time, or is -1, which stands for none. */
+export const isNoEventTime = (timeMs: number): boolean =>
+  timeMs === -1 || timeMs < -EVENT_TIME_MS_MAX;
+
 /** Maximum size in bytes of a varint in a record: lengths stay below 2^31, timestamp deltas below 2^42. */
 export const VARINT_BYTES_MAX = 6;
 
@@ -76,7 +80,7 @@ export interface RecordTraits {
   readonly isNull: boolean;
   /** Whether the headers are encoded as `RECORD_HAS_NULL_HEADERS` says. */
   readonly hasNullHeaders: boolean;
-  /** -1: none. */
+  /** -1: none. Other negative times lie before 1970, and need `FEATURE.exactSettings`. */
   readonly eventTimeMs: number;
 }
 
@@ -86,7 +90,7 @@ export const traitsOf = (
   hasNullHeaders: boolean,
   eventTimeMs: number,
 ): RecordTraits | undefined =>
-  isNull || hasNullHeaders || eventTimeMs >= 0
+  isNull || hasNullHeaders || eventTimeMs !== -1
     ? { isNull, hasNullHeaders, eventTimeMs }
     : undefined;
 
@@ -100,7 +104,7 @@ export const packTraits = (traits: RecordTraits | undefined): number =>
 export const unpackTraits = (packed: number): RecordTraits | undefined =>
   packed === 0
     ? undefined
-    : traitsOf(packed % 2 === 1, packed % 4 >= 2, Math.floor(packed / 4) - 1);
+    : traitsOf((packed & 1) !== 0, (packed & 2) !== 0, Math.floor(packed / 4) - 1);
 
 /** Encoded size in bytes of one record without a timestamp delta. */
 export function recordSize(
@@ -110,7 +114,7 @@ export function recordSize(
   traits?: RecordTraits,
 ): number {
   return (
-    (traits === undefined || traits.eventTimeMs < 0 ? 1 : 1 + EVENT_TIME_BYTES) +
+    (traits === undefined || traits.eventTimeMs === -1 ? 1 : 1 + EVENT_TIME_BYTES) +
     (keyBytes < 0 ? 0 : varintSize(keyBytes) + keyBytes) +
     (headersBytes < 0 ? 0 : varintSize(headersBytes) + headersBytes) +
     varintSize(valueBytes) +
@@ -157,8 +161,8 @@ function putTraits(into: Uint8Array, at: number, traits: RecordTraits): number {
     (into[at] as number) |
     (isNull ? RECORD_IS_NULL : 0) |
     (hasNullHeaders ? RECORD_HAS_NULL_HEADERS : 0) |
-    (eventTimeMs < 0 ? 0 : RECORD_HAS_EVENT_TIME);
-  return eventTimeMs < 0 ? at + 1 : putEventTime(into, at + 1, eventTimeMs);
+    (eventTimeMs === -1 ? 0 : RECORD_HAS_EVENT_TIME);
+  return eventTimeMs === -1 ? at + 1 : putEventTime(into, at + 1, eventTimeMs);
 }
 
 /** Encoded size in bytes of a hole of so many offsets. */

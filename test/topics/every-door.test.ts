@@ -73,6 +73,8 @@ const ALWAYS: readonly Sent[] = [
 const EXACT: readonly Sent[] = [
   { value_b64: null, key_b64: b64("k"), event_time_ms: 0 },
   { value_b64: b64(Buffer.alloc(300_000, "a")), event_time_ms: 2 ** 40 + 1 },
+  { value_b64: b64("old"), event_time_ms: -2 },
+  { value_b64: b64(Buffer.alloc(300_000, "o")), event_time_ms: -(2 ** 40) - 1 },
   {
     value_b64: b64("v"),
     headers: { a: "", "\ufffd": "\ufffd\0", b: "" },

@@ -11,7 +11,13 @@ import { BATCH_RECORDS_MAX, type BatchRecord } from "../../model/batch.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { type Header, parseHeaderList } from "../../model/header-list.ts";
 import { cutText, invalidParameter } from "../../model/invalid-parameter.ts";
-import { encodeHeaders, putVarint, traitsOf, varintSize } from "../../model/record.ts";
+import {
+  EVENT_TIME_MS_MAX,
+  encodeHeaders,
+  putVarint,
+  traitsOf,
+  varintSize,
+} from "../../model/record.ts";
 import {
   type Delay,
   delayHeaderOf,
@@ -21,6 +27,7 @@ import {
   listedRecord,
 } from "../record-headers.ts";
 import { bodyAsUtf8 } from "../schemas/body-text.ts";
+import { EVENT_TIME_RULE } from "../schemas/times.ts";
 
 /** The records of a batch. */
 export interface BatchRead {
@@ -145,7 +152,7 @@ class BatchReader {
       else if (name === "key_b64") key = this.#once(key, this.#base64(name, limits.KEY_BYTES_MAX));
       else if (name === "delay_ms") delayMs = this.#integer(name, 0, limits.QUEUE_PAUSE_MS_MAX);
       else if (name === "not_before_ms") notBeforeMs = this.#time(name);
-      else if (name === "event_time_ms") eventTimeMs = this.#time(name);
+      else if (name === "event_time_ms") eventTimeMs = this.#eventTime(name);
       else if (name === "header_list") list = this.#headerList();
       else idempotencyKey = this.#text("idempotency_key", 1, limits.IDEMPOTENCY_KEY_BYTES_MAX);
     }
@@ -241,8 +248,14 @@ class BatchReader {
     return this.#refuse(name, json.out.subarray(start, json.length), rule) ?? -1;
   }
 
-  #time(name: Member): number {
-    if (this.#json.peek() !== QUOTE) return this.#integer(name, 0, SAFE_MAX);
+  #eventTime(name: Member): number {
+    const ms = this.#time(name, -EVENT_TIME_MS_MAX);
+    if (ms === -1) this.#refusal ??= invalidParameter(name, ms, EVENT_TIME_RULE);
+    return ms;
+  }
+
+  #time(name: Member, minimum = 0): number {
+    if (this.#json.peek() !== QUOTE) return this.#integer(name, minimum, SAFE_MAX);
     const text = this.#value();
     const ms = text.length < SHORT_BYTES ? timeInText(decodeText(text)) : undefined;
     if (ms !== undefined) return Math.max(0, ms);

@@ -34,6 +34,7 @@ const KEY = ascii(',"key":"');
 const KEY_B64 = ascii(',"key_b64":"');
 const NULL = ascii("null");
 const EVENT_TIME = ascii(',"event_time_ms":');
+const EARLY_EVENT_TIME = ascii(',"event_time_ms":-');
 const QUOTE_BYTE = 34;
 const NEWLINE = 10;
 const COMMA = 44;
@@ -113,9 +114,9 @@ export class RecordWriter {
       this.length -= 1;
       this.#copy(NULL);
     } else this.#content(cursor.bytes, cursor.valueStart, cursor.valueEnd);
-    if (cursor.eventTimeMs >= 0) {
-      this.#copy(EVENT_TIME);
-      this.#decimal(cursor.eventTimeMs);
+    if (cursor.eventTimeMs !== -1) {
+      this.#copy(cursor.eventTimeMs < 0 ? EARLY_EVENT_TIME : EVENT_TIME);
+      this.#decimal(Math.abs(cursor.eventTimeMs));
     }
     if (cursor.keyStart >= 0) {
       this.#copy(this.#isBase64 ? KEY_B64 : KEY);

@@ -243,7 +243,7 @@ function messageOf(
     timestamp_ms: cursor.timestampMs,
     [`value${suffix}`]: cursor.isNull ? null : shown(valueStart, valueEnd),
     value_bytes: valueBytes,
-    ...(cursor.eventTimeMs >= 0 && { event_time_ms: cursor.eventTimeMs }),
+    ...(cursor.eventTimeMs !== -1 && { event_time_ms: cursor.eventTimeMs }),
     ...(keyStart >= 0 && { [`key${suffix}`]: shown(keyStart, keyEnd) }),
     ...(headersStart >= 0 && headersBytes <= bytesMax && headerMembersOf(cursor)),
     ...(Math.max(valueBytes, keyEnd - keyStart, headersBytes) > bytesMax && { truncated: true }),

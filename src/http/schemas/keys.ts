@@ -25,7 +25,7 @@ import {
   word,
 } from "./parameters.ts";
 import { CommitBody, CommitOffsetsBody } from "./requests.ts";
-import { timeInBody } from "./times.ts";
+import { eventTimeInBody, timeInBody } from "./times.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 
@@ -198,7 +198,9 @@ export const recordMembers = {
     ),
   ),
   event_time_ms: v.optional(
-    timeInBody("Time, in milliseconds since 1970, at which the event happened."),
+    eventTimeInBody(
+      "Time, in milliseconds since 1970, at which the event happened; negative before 1970, but not -1.",
+    ),
   ),
   header_list: v.optional(
     v.pipe(

@@ -228,7 +228,7 @@ export const RecordReply = v.strictObject({
   value: v.optional(v.nullable(v.string())),
   value_b64: v.optional(v.nullable(v.string())),
   event_time_ms: v.optional(
-    v.pipe(count, v.description("The time that the producer gave the record, if it gave one.")),
+    v.pipe(v.number(), v.integer(), v.description("The time that the producer gave, if any.")),
   ),
   key: v.optional(v.string()),
   key_b64: v.optional(v.string()),

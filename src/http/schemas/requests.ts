@@ -31,7 +31,7 @@ import {
   tokenInUrl,
   word,
 } from "./parameters.ts";
-import { pastTimeInQuery, timeInBody, timeInQuery } from "./times.ts";
+import { eventTimeInQuery, pastTimeInQuery, timeInBody, timeInQuery } from "./times.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 
@@ -100,8 +100,8 @@ export const ProduceQuerySchema = v.object({
   not_before_ms: timeInQuery(
     "Time, in milliseconds since 1970, before which work queues do not hand out the record.",
   ),
-  event_time_ms: timeInQuery(
-    "Time, in milliseconds since 1970, at which the event happened. At most an hour in the future, unless the topic has other bounds.",
+  event_time_ms: eventTimeInQuery(
+    "Time, in milliseconds since 1970, at which the event happened; negative before 1970, but not -1. At most an hour in the future, unless the topic has other bounds.",
   ),
   tombstone: flag("`1`: the value of the record is null. The body must be empty."),
   headers: bytes(

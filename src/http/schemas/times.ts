@@ -2,10 +2,13 @@
 
 import * as v from "valibot";
 import { PAST_TIME_RULE, type PastTime, pastTimeIn, timeInText } from "../../lib/time-text.ts";
+import { EVENT_TIME_MS_MAX, isNoEventTime } from "../../model/record.ts";
 import { integerInBody, type Parameter, parsed } from "./parameters.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 const TIME_RULE = `must be a whole number from 0 to ${SAFE_MAX}, or a time with the year first, like 2025-06-01T12:00Z`;
+/** The rule for `event_time_ms`, as error messages state it. */
+export const EVENT_TIME_RULE = `must be a whole number from ${-EVENT_TIME_MS_MAX} to ${SAFE_MAX} other than -1, or a time with the year first, like 2025-06-01T12:00Z`;
 
 /** Restores the `+` of a time zone: in a URL it means a space. */
 const withPlus = (text: string): string =>
@@ -43,14 +46,31 @@ export const timeInQuery = (description: string): Parameter<number | undefined> 
     schema: { type: "integer", minimum: 0, maximum: SAFE_MAX },
   });
 
+function eventMsInQuery(text: string): number | undefined {
+  if (!/^-0*[1-9]\d*$/.test(text)) return msInQuery(text);
+  return isNoEventTime(Number(text)) ? undefined : Number(text);
+}
+
+/** Like `timeInQuery`, for an event time: its number is negative before 1970. */
+export const eventTimeInQuery = (description: string): Parameter<number | undefined> =>
+  parsed(eventMsInQuery, EVENT_TIME_RULE, description, {
+    schema: { type: "integer", minimum: -EVENT_TIME_MS_MAX, maximum: SAFE_MAX },
+  });
+
 /** Schema of milliseconds since 1970 in a JSON body, which may also be written as a time. */
-export function timeInBody(description: string) {
-  const number = integerInBody(0, SAFE_MAX, description);
-  // The OpenAPI document states only the number, so that generated clients keep their types.
-  const text = textInBody(msInText, TIME_RULE);
-  const run: (typeof number)["~run"] = (dataset, config) =>
-    (typeof dataset.value === "string" ? text : number)["~run"](dataset, config) as ReturnType<
-      typeof run
-    >;
+export const timeInBody = (description: string) =>
+  orText(integerInBody(0, SAFE_MAX, description), TIME_RULE);
+
+/** Like `timeInBody`, for an event time: its number is negative before 1970. */
+export function eventTimeInBody(description: string) {
+  const number = integerInBody(-EVENT_TIME_MS_MAX, SAFE_MAX, description);
+  return orText(v.pipe(number, v.notValue(-1, EVENT_TIME_RULE)), EVENT_TIME_RULE);
+}
+
+/** Also takes a time as a string. The OpenAPI document states only the number, so that generated clients keep their types. */
+function orText<Schema extends v.GenericSchema<number>>(number: Schema, rule: string): Schema {
+  const text = textInBody(msInText, rule);
+  const run: Schema["~run"] = (dataset, config) =>
+    (typeof dataset.value === "string" ? text : number)["~run"](dataset, config);
   return { ...number, "~run": run };
 }

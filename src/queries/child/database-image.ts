@@ -92,7 +92,7 @@ export class DatabaseImage {
   ): void {
     const { keyStart, keyEnd, isNull, eventTimeMs } = cursor;
     const { isWide } = this;
-    const hasEventTime = isWide && eventTimeMs >= 0;
+    const hasEventTime = isWide && eventTimeMs !== -1;
     const isLong = offset > INT32_MAX;
     const valueBytes = value.end - value.start;
     const keyType = keyStart < 0 ? TYPE.null : TYPE.blob + 2 * (keyEnd - keyStart);

@@ -85,7 +85,7 @@ export class PartitionFeed implements StreamRecord {
   }
 
   get eventTimeMs(): number | undefined {
-    return this.cursor.eventTimeMs < 0 ? undefined : this.cursor.eventTimeMs;
+    return this.cursor.eventTimeMs === -1 ? undefined : this.cursor.eventTimeMs;
   }
 
   /** Whether the query has consumed all records that the partition had when the query started. */

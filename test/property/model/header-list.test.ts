@@ -30,7 +30,10 @@ const record: fc.Arbitrary<CopiedRecord> = fc
     key: orNull,
     headers: fc.array(fc.record({ name: bytes, value: orNull }), { maxLength: 4 }),
     value: orNull,
-    eventTimeMs: fc.oneof(fc.constant(-1), fc.integer({ min: 0, max: EVENT_TIME_MS_MAX })),
+    eventTimeMs: fc.oneof(
+      fc.constant(-1),
+      fc.integer({ min: -EVENT_TIME_MS_MAX, max: EVENT_TIME_MS_MAX }),
+    ),
   })
   .map((made) => ({ ...made, value: made.value ?? Uint8Array.of(), isNull: !made.value }));
 

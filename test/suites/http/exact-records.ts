@@ -65,6 +65,40 @@ export function exactRecordTests(client: () => ContractClient): void {
       ]);
     });
 
+    test("an event time may lie before 1970, as far as a record can hold it", async () => {
+      const topic = await client().topic(1);
+      const most = 2 ** 47 - 1;
+      const settings = { "message.timestamp.after.max.ms": "9223372036854775807" };
+      await client().post(`/broker/topics/${topic}/settings`, { settings });
+      const transact = (timeMs: number) =>
+        client().post("/broker/txn", { produce: [{ topic, value: "", event_time_ms: timeMs }] });
+      await produce(topic, "tombstone=1&event_time_ms=-2");
+      await batch(topic, [{ value: "", event_time_ms: -most }]);
+      await transact(-86_400_000);
+      await transact(most);
+      for (const [timeMs, error] of [
+        [-1, "invalid_parameter"],
+        [-most - 1, "invalid_parameter"],
+        [most + 1, "event_time_ahead"],
+      ] as const) {
+        await client().refused(produce(topic, `event_time_ms=${timeMs}`), error);
+        await client().refused(transact(timeMs), error);
+        expect(await batch(topic, [{ value: "", event_time_ms: timeMs }])).toMatchObject([
+          { error },
+        ]);
+      }
+
+      expect(await stored(topic)).toEqual([
+        { value: null, event_time_ms: -2 },
+        ...[-most, -86_400_000, most].map((timeMs) => ({ value: "", event_time_ms: timeMs })),
+      ]);
+      const { json } = await client().post("/broker/query", {
+        source: { topic },
+        transform: { emit_rows: 1, left_fields: ["$event_time_ms"] },
+      });
+      expect(json.rows).toEqual([{ $event_time_ms: -2 }]);
+    });
+
     test("header_list comes only where headers is not exact", async () => {
       const topic = await client().topic(1);
       const lists = [

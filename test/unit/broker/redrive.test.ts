@@ -131,6 +131,18 @@ test("a letter and its copy keep a null value, the event time, and null, binary 
   expect([finish(jobs, "ack", other), finish(jobs, "ack")]).toEqual([[], [1]]);
 });
 
+test("a letter and its copy keep an event time before 1970", () => {
+  const jobs = new Jobs({ deadLetter: "dead" });
+  const traits = { isNull: false, hasNullHeaders: false, eventTimeMs: -86_400_000 };
+  jobs.node.produce(jobs.topicId, "old", { traits });
+  finish(jobs, "reject");
+  expect(recordAt(jobs, "dead", 0).eventTimeMs).toBe(traits.eventTimeMs);
+  deleteAll(jobs);
+
+  expect(redrive(jobs)).toMatchObject({ copied: 1 });
+  expect(recordAt(jobs, "jobs", 1).eventTimeMs).toBe(traits.eventTimeMs);
+});
+
 test("a record that a worker writes with the headers of a copy is for every queue", () => {
   const jobs = new Jobs();
   const headers = encodeHeaders([

@@ -322,9 +322,9 @@ export class Broker {
     }
   }
 
-  /** Divides offsets of a partition into stretches, each with the highest time that its records may have. */
-  timeStretches(topicId: number, partition: number, from: number, to: number) {
-    return this.#encoded.marks.stretches(topicId, partition, from, to);
+  /** The highest times of the records in stretches of partitions. */
+  get timeMarks(): Pick<EncodedProducer["marks"], "stretches" | "learn"> {
+    return this.#encoded.marks;
   }
 
   /** Milliseconds by which the event times in a partition exceed their append times at most. */

@@ -48,7 +48,7 @@ export const WAITING_BROKER = {
   produceBatch: refusal,
   produceEncoded: refusal,
   timeLead: () => 0,
-  timeStretches: () => [],
+  timeMarks: { stretches: () => [], learn: nothing },
   isBacklogged: false,
   featureLevel: 0,
   advertise: nothing,

@@ -49,25 +49,37 @@ async function search(
   let found = { offset: -1, timeMs: -1 };
   const isLatest = timeMs === ASKS.latestTime;
   const isDone = (): boolean => found.offset >= 0 && !isLatest;
+  /** What has been read of the current stretch, and of the earlier ones without a mark. */
+  let read = { first: 0, next: 0, timeMs: -1 };
+  const learned: (typeof read)[] = [];
   const visit = (cursor: RecordCursor): boolean => {
     const [own, { offset }] = [timeOf(cursor), cursor];
+    read.next = offset + 1;
+    read.timeMs = Math.max(read.timeMs, own);
     const isBetter = own > found.timeMs || (own === found.timeMs && offset < found.offset);
     if (own >= timeMs && isBetter) found = { offset, timeMs: own };
     return !isDone();
   };
-  const stretches = broker.timeStretches(topicId, partition, from, at.nextOffset);
+  const stretches = broker.timeMarks.stretches(topicId, partition, from, at.nextOffset);
   if (isLatest) stretches.sort((left, right) => Math.sign(right.timeMs - left.timeMs) || 0);
   for (const stretch of stretches) {
     if (stretch.timeMs < Math.max(timeMs, found.timeMs)) continue;
     if (stretch.timeMs === found.timeMs && stretch.first > found.offset) continue;
+    read = { first: stretch.first, next: stretch.first, timeMs: -1 };
     // A scan ends when retention overtakes it, and the search goes on from the new start.
     for (let first = -1, next = stretch.first; !isDone() && next > first; ) {
       first = next;
       const range = { from: first, to: stretch.next };
-      await scanRecords(call, { topic, partition, ...range, visit, bytesWanted: () => Infinity });
+      const scan = { topic, partition, ...range, visit, bytesWanted: () => Infinity };
+      const end = await scanRecords(call, scan);
+      read.next = Math.max(read.next, end);
       next = Math.max(next, topic.partition(partition).startOffset);
     }
+    if (isDone() || call.signal.aborted) break;
+    // The last stretch is short and grows: a mark for it would make each search a write.
+    if (stretch.timeMs === Infinity && stretch.next < at.nextOffset) learned.push(read);
   }
+  topic.broker.timeMarks.learn(topicId, partition, learned);
   return found;
 }
 

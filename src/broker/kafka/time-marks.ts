@@ -1,5 +1,6 @@
 // Keeps the highest time of the records in stretches of each partition, so that a search by event time can skip them, on the
-// disks and in the bucket alike. A mark is a fact about offsets, which stays true. Records without a mark are read.
+// disks and in the bucket alike. A mark is a fact about offsets, which stays true. Kafka's batches are marked
+// as they are written. All other records are marked by the first search that reads them, which costs their writes nothing.
 //
 //   value: for each mark, in the order of offsets: first offset f64 | next offset f64 | highest time f64
 
@@ -20,7 +21,7 @@ interface TimeMark {
 /** A partition at the leader: its marks with those that are not applied yet, and the stretch behind them. */
 interface Marking {
   marks: TimeMark[];
-  open: TimeMark;
+  open: TimeMark | undefined;
   bytes: number;
 }
 
@@ -47,21 +48,27 @@ export class TimeMarks {
     });
   }
 
-  /** Divides the offsets from `from` up to `to` by the applied marks. A stretch without one may have any time. */
+  /**
+   * Divides the offsets from `from` up to `to` by the applied marks. A stretch without one has the time `Infinity`, and is no
+   * longer than a mark should be.
+   */
   stretches(topicId: number, partition: number, from: number, to: number): TimeMark[] {
-    const stretches: TimeMark[] = [];
-    let reached = from;
-    const reach = (next: number, timeMs: number): void => {
-      if (Math.min(next, to) <= reached) return;
-      stretches.push({ first: reached, next: Math.min(next, to), timeMs });
-      reached = next;
-    };
-    for (const { first, next, timeMs } of this.#applied(topicId, partition)) {
-      reach(first, Infinity);
-      reach(next, timeMs);
-    }
-    reach(to, Infinity);
-    return stretches;
+    const topic = this.#replica.state.byId(topicId);
+    if (topic?.mode !== "sealed") return divide([], from, to);
+    const { timeMarkBytesMin, timeMarksMax } = this.#tuning;
+    const share = Math.max(timeMarkBytesMin / storedBytesOf(topic, partition), 1 / timeMarksMax);
+    const span = Math.ceil(share * (to - (topic.startOffset[partition] ?? 0)));
+    return divide(this.#applied(topicId, partition), from, to, Math.max(span, 1));
+  }
+
+  /** Stores what a search has read of stretches without a mark, if this node can write. May close the entry being built. */
+  learn(topicId: number, partition: number, marks: readonly TimeMark[]): void {
+    const { gate, state, writes } = this.#replica;
+    const topic = state.byId(topicId);
+    if (marks.length === 0 || topic?.mode !== "sealed" || topic.isBeingDeleted) return;
+    if ((gate.refusal ?? gate.diskRefusal) !== undefined) return;
+    this.#add(topic, partition, marks);
+    writes.wantSubmit();
   }
 
   #applied(topicId: number, partition: number): TimeMark[] {
@@ -75,14 +82,8 @@ export class TimeMarks {
 
   /** Notes a batch that was just added to the log. May close the entry being built. */
   note(topic: Topic, partition: number, batch: TimeMark, bytes: number): void {
-    let all = this.#marking.get(topic);
-    if (all === undefined) {
-      all = [];
-      this.#marking.set(topic, all);
-    }
-    all[partition] ??= { marks: this.#applied(topic.id, partition), open: batch, bytes: 0 };
-    const marking = all[partition];
-    if (marking.open.next === batch.first && marking.bytes > 0) {
+    const marking = this.#markingOf(topic, partition);
+    if (marking.open?.next === batch.first) {
       marking.open.next = batch.next;
       marking.open.timeMs = Math.max(marking.open.timeMs, batch.timeMs);
       marking.bytes += bytes;
@@ -93,11 +94,35 @@ export class TimeMarks {
     const { timeMarkBytesMin, timeMarksMax } = this.#tuning;
     if (marking.bytes < timeMarkBytesMin) return;
     if (marking.bytes * timeMarksMax < storedBytesOf(topic, partition)) return;
-    marking.bytes = 0;
+    this.#add(topic, partition, [marking.open]);
+    marking.open = undefined;
+  }
+
+  #markingOf(topic: Topic, partition: number): Marking {
+    let all = this.#marking.get(topic);
+    if (all === undefined) {
+      all = [];
+      this.#marking.set(topic, all);
+    }
+    all[partition] ??= { marks: this.#applied(topic.id, partition), open: undefined, bytes: 0 };
+    return all[partition];
+  }
+
+  /** Adds marks that do not overlap each other, as far as their offsets have none yet. */
+  #add(topic: Topic, partition: number, marks: readonly TimeMark[]): void {
     if (this.#replica.state.featureLevel < FEATURE.timeMarks) return;
+    const marking = this.#markingOf(topic, partition);
+    const added = marks.flatMap(({ first, next, timeMs }) =>
+      divide(marking.marks, first, next)
+        .filter((stretch) => stretch.timeMs === Infinity)
+        .map((stretch) => ({ ...stretch, timeMs })),
+    );
+    if (added.length === 0) return;
     const startOffset = topic.startOffset[partition] ?? 0;
-    marking.marks = [...marking.marks.filter(({ next }) => next > startOffset), marking.open];
-    while (marking.marks.length > timeMarksMax) shorten(marking.marks);
+    marking.marks = [...marking.marks, ...added]
+      .filter(({ next }) => next > startOffset)
+      .sort((left, right) => left.first - right.first);
+    while (marking.marks.length > this.#tuning.timeMarksMax) shorten(marking.marks);
     this.#write(topic.id, partition, marking.marks);
   }
 
@@ -110,6 +135,25 @@ export class TimeMarks {
       putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),
     );
   }
+}
+
+/** Divides offsets by marks. Those without one form stretches of up to `span` offsets with the time `Infinity`. */
+function divide(marks: readonly TimeMark[], from: number, to: number, span = Infinity): TimeMark[] {
+  const stretches: TimeMark[] = [];
+  let reached = from;
+  const reach = (end: number, timeMs: number, step: number): void => {
+    while (reached < Math.min(end, to)) {
+      const next = Math.min(end, to, reached + step);
+      stretches.push({ first: reached, next, timeMs });
+      reached = next;
+    }
+  };
+  for (const { first, next, timeMs } of marks) {
+    reach(first, Infinity, span);
+    reach(next, timeMs, Infinity);
+  }
+  reach(to, Infinity, span);
+  return stretches;
 }
 
 /** Joins the two neighbours that span the fewest offsets. If no marks touch, drops the oldest. */

@@ -8,7 +8,8 @@ import { assert } from "../lib/assert.ts";
 import { decodeText } from "../lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import { openBackup, type StoredPosition, type StoredRecord, StoredTopic } from "../log/mod.ts";
-import { isText, listedHeaders } from "../model/header-list.ts";
+import { isText, listedHeaders, plainOf } from "../model/header-list.ts";
+import { putRecord, recordSize } from "../model/record.ts";
 import { TRANSACTION_PARTS_MAX } from "../model/transaction.ts";
 import { isLabel, LABEL_RULE } from "../topics/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
@@ -23,6 +24,8 @@ import type { Voice } from "./terminal.ts";
 const BATCH_BYTES = 256 << 10;
 /** Maximum headers in one transaction: a JSON body has a limited number of items. */
 const BATCH_HEADERS = 5000;
+/** Maximum bytes of a record in a transaction: as base64, it still fits the default limit of a body. */
+const JSON_RECORD_BYTES = 11 << 20;
 /** Maximum characters of a key and headers in the head of a request, which may have 16 KiB. */
 const HEAD_CHARS = 12_000;
 /** A topic with default settings takes values of this size, and event times this far ahead. */
@@ -47,8 +50,8 @@ export async function restoreTopic(
   const topic = storedTopic(file, shelf, name);
   const { partitions } = topic.facts ?? { partitions: 0 };
   const target = new Target(new Connection({ urls: [url], token, ca }), url, as);
-  const { partitioner, ...settings } = topic.settings;
-  await target.open(partitions, partitioner);
+  const { partitioner, replicas, ...settings } = topic.settings;
+  await target.open({ partitions, partitioner, replication_factor: replicas && Number(replicas) });
   if (target.found > 0) await target.verify(storedTopic(file, shelf, name).records());
   let shownMs = 0;
   for (const record of topic.records()) {
@@ -177,8 +180,8 @@ class Target {
   }
 
   /** Creates the target topic of the restore if it does not exist, and reads how many records each partition has. */
-  async open(partitions: number, partitioner: string | undefined): Promise<void> {
-    await this.#ask("/broker/topics", { name: this.#topic, partitions, partitioner });
+  async open(shape: object): Promise<void> {
+    await this.#ask("/broker/topics", { name: this.#topic, ...shape });
     const shown = await this.#ask(`/broker/topics/${this.#topic}`);
     this.#topicId = Number(shown["topic_id"]);
     const details = shown["partition_details"] as readonly { readonly next_offset: number }[];
@@ -233,12 +236,14 @@ class Target {
     const headerBytes =
       record.headers.length === 0 ? 0 : Buffer.byteLength(JSON.stringify(headersOf(record)));
     const bytes = record.value.length + (record.key?.length ?? 0) + headerBytes;
-    const isAlone = bytes > BATCH_BYTES && fitsRequestHead(record);
+    const isPlain = bytes > BATCH_BYTES && fitsRequestHead(record);
+    // Nodes of older versions lack the route for encoded records, so it comes last.
+    const isAlone = isPlain || bytes > JSON_RECORD_BYTES || record.headers.length > BATCH_HEADERS;
     const isFull =
       this.#batch.length === TRANSACTION_PARTS_MAX ||
       this.#batchHeaders + record.headers.length > BATCH_HEADERS;
     if (isAlone || isFull || this.#batchBytes + bytes > BATCH_BYTES) await this.#flush();
-    if (isAlone) return this.#storeAlone(next);
+    if (isAlone) return isPlain ? this.#storePlain(next) : this.#storeEncoded(next);
     this.#batch.push(next);
     this.#batchBytes += bytes;
     this.#batchHeaders += record.headers.length;
@@ -299,18 +304,32 @@ class Target {
     this.stored += batch.length;
   }
 
-  /** Restores a large record in a request of its own. */
-  async #storeAlone(record: NextRecord): Promise<void> {
-    const { partition, key, value, eventTimeMs, nextOffset } = record;
+  /** Restores a large record whose key and headers fit the head of a request. */
+  async #storePlain(record: NextRecord): Promise<void> {
+    const { key, value, eventTimeMs } = record;
     const timed = eventTimeMs === -1 ? "" : `&event_time_ms=${eventTimeMs}`;
     const keyed = key === undefined ? "" : `&key=${percentEncoded(key)}`;
-    const path = `/broker/topics/${this.#topic}/produce?partition=${partition}&expected_offset=${nextOffset}&idempotency_key=${repeatKey(this.#topicId, partition, nextOffset)}${keyed}${timed}`;
     await this.#ask(
-      path,
+      `${this.#pathOf("produce", record)}${keyed}${timed}`,
       value,
       Object.fromEntries(pairsOf(record).map(([name, text]) => [`record-${name}`, text])),
     );
     this.stored += 1;
+  }
+
+  /** Restores a record that no other request can carry. */
+  async #storeEncoded(record: NextRecord): Promise<void> {
+    const { key, headers, value, traits } = plainOf(record);
+    const body = new Uint8Array(
+      recordSize(key?.length ?? -1, headers?.length ?? -1, value.length, traits),
+    );
+    putRecord(body, 0, key, headers, value, 0, value.length, traits);
+    await this.#ask(this.#pathOf("produce-encoded", record), body);
+    this.stored += 1;
+  }
+
+  #pathOf(route: string, { partition, nextOffset }: NextRecord): string {
+    return `/broker/topics/${this.#topic}/${route}?partition=${partition}&expected_offset=${nextOffset}&idempotency_key=${repeatKey(this.#topicId, partition, nextOffset)}`;
   }
 
   #isOther(): Error {

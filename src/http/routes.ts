@@ -18,6 +18,7 @@ import { metricsRoutes } from "./routes/metrics.ts";
 import { monitorRoutes } from "./routes/monitor.ts";
 import { produceRoutes } from "./routes/produce.ts";
 import { batchRoutes } from "./routes/produce-batch.ts";
+import { encodedRoutes } from "./routes/produce-encoded.ts";
 import { queueListRoutes } from "./routes/queue-lists.ts";
 import { queueRoutes } from "./routes/queues.ts";
 import { retentionRoutes } from "./routes/retention.ts";
@@ -34,6 +35,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...topicRoutes(services),
     ...produceRoutes(services),
     ...batchRoutes(services),
+    ...encodedRoutes(services),
     ...consumeRoutes(services),
     ...tailRoutes(services),
     ...messageRoutes(services),

@@ -8,6 +8,7 @@ import { CODE } from "../../src/kafka/codes.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import type { KafkaRecord } from "../support/kafka-batch.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { hasMinio, startMinio } from "../support/process/minio.ts";
 import { runCommand, startNode, waitUntil } from "../support/process/node.ts";
@@ -93,6 +94,49 @@ test("a topic is restored from a backup with it, and with its own settings", asy
   expect(await runCommand([...restore, ...access])).toMatchObject({ code: 0 });
   expect(await firstOf(leader.url, "back")).toBe(HASH);
   expect((await ask(leader.url, "/broker/topics/back")).settings).toEqual(settings);
+});
+
+test("a restore keeps the replication factor, and large records that no JSON body can carry", async () => {
+  const file = join(testDirectory(), "backup");
+  const settings = [{ name: "max.message.bytes", value: `${16 * MIB}` }];
+  const topics = [{ name: "wide", partitions: 1, replicas: 2, settings }];
+  await kafka.ask(CREATE_TOPICS, { topics });
+  const large = VALUE.slice(0, 13 * MIB);
+  const sent: KafkaRecord[] = [
+    {
+      value: large,
+      timeMs: -5,
+      headers: [
+        ["b", null],
+        ["a", "1"],
+      ],
+    },
+    { key: large, value: null, timeMs: 5 },
+    { value: "v", timeMs: 6, headers: Array(20_000).fill(["a", null]) },
+  ];
+  for (const record of sent)
+    expect((await kafka.produce("wide", 0, [record])).error).toBe(CODE.none);
+  const access = ["--token", tokenOf(leader.url)];
+  await runCommand(["backup", leader.url, file, ...access]);
+
+  const { url } = await cluster.follower();
+  const restore = ["restore", file, url, "--topic", "wide", "--as", "wide2", ...access];
+  expect(await runCommand(restore)).toMatchObject({ code: 0 });
+
+  const printOf = async (topic: string, offset: number) => {
+    const path = `/broker/consume/${topic}/g/0?offset=${offset}&limit=1`;
+    const { timestamp_ms: _, ...record } = only<Record<string, unknown>>(
+      (await ask(leader.url, path)).messages,
+    );
+    return hashOf(JSON.stringify(record));
+  };
+  for (const offset of sent.keys())
+    expect(await printOf("wide2", offset)).toBe(await printOf("wide", offset));
+  const shown = only((await kafka.ask(METADATA, { topics: [{ name: "wide2" }] })).topics);
+  expect(only(shown.partitions).replicas).toHaveLength(2);
+  expect((await ask(leader.url, "/broker/topics/wide2")).settings).toEqual({
+    "max.message.bytes": `${16 * MIB}`,
+  });
 });
 
 test("a topic shows as many replicas as it was given, with the leader among them", async () => {

@@ -117,6 +117,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
           ttlMs: body.retention?.ttl_ms,
           maxBytes: body.retention?.max_bytes,
           partitioner: body.partitioner,
+          replicas: body.replication_factor,
           settings: body.settings && changesOf(body.settings),
           defaults: newTopicDefaults(services),
           isStrict: query.value.strict ?? false,

@@ -115,6 +115,16 @@ export const ProduceQuerySchema = v.object({
   ),
 });
 
+/** URL parameters of a produce request with an encoded record. */
+export const ProduceEncodedQuery = v.pick(ProduceQuerySchema, [
+  "partition",
+  "idempotency_key",
+  "expected_offset",
+  "ack",
+  "timeout_ms",
+  "timing",
+]);
+
 /** URL parameters of a produce request with one record per line. */
 export const ProduceLinesQuerySchema = v.object({
   ...v.omit(ProduceQuerySchema, ["tombstone"]).entries,
@@ -302,6 +312,13 @@ export const CreateTopicBody = v.object({
       v.description(
         "The hash by which a key chooses its partition: `murmur2` as in Kafka's Java client, `crc32` as in librdkafka. It cannot change later. Default `xxhash32`.",
       ),
+    ),
+  ),
+  replication_factor: v.optional(
+    integerInBody(
+      1,
+      32_767,
+      "The number of replicas that Kafka's clients are shown for a new topic. Every node keeps a copy all the same.",
     ),
   ),
   settings: v.optional(TopicSettings),

@@ -64,15 +64,17 @@ export class StoredTopic {
     return this.#topics.get(this.#topicId ?? 0);
   }
 
-  /** The partitioner and the settings of the topic, by their names. */
+  /** The partitioner, the replication factor (`replicas`) and the settings of the topic, by their names. */
   get settings(): Readonly<Record<string, string>> {
     const text = this.#settings.get(this.#topicId ?? 0)?.text ?? "{}";
     const stored = Object.entries<string>(JSON.parse(text));
-    // The names of settings have a dot. Of the notes beside them, only the partitioner is needed.
+    // The names of settings have a dot. Of the notes beside them, only two are needed.
     return Object.fromEntries(
       stored.filter(
         ([name]) =>
-          name === "partitioner" || (name.includes(".") && !name.startsWith("retention.")),
+          name === "partitioner" ||
+          name === "replicas" ||
+          (name.includes(".") && !name.startsWith("retention.")),
       ),
     );
   }

@@ -99,6 +99,40 @@ export function exactRecordTests(client: () => ContractClient): void {
       expect(json.rows).toEqual([{ $event_time_ms: -2 }]);
     });
 
+    test("an encoded record is stored as it is, and other bytes are refused", async () => {
+      const topic = await client().topic(1);
+      const send = (bytes: readonly number[], query = "") =>
+        client().post(`/broker/topics/${topic}/produce-encoded${query}`, Uint8Array.from(bytes));
+      // A key, a header that is null, an event time of -2, and the value.
+      const record = [54, 254, 255, 255, 255, 255, 255, 1, 107, 3, 1, 97, 0, 1, 118];
+      expect((await send(record, "?idempotency_key=i")).json).toMatchObject({ offset: 0 });
+      expect((await send(record, "?idempotency_key=i")).json).toMatchObject({ duplicate: true });
+      await client().refused(send(record, "?expected_offset=0"), "offset_mismatch");
+      for (const bytes of [
+        [],
+        record.slice(0, -1),
+        [...record, ...record],
+        [64, 1, ...record],
+        [1, 5, 0],
+        [8, 1, 118],
+        [4, 2, 1, 97, 0],
+        [4, 0, 0],
+        [32, 0],
+      ])
+        await client().refused(send(bytes), "invalid_parameter");
+      await client().refused(send(record, "?partition=1"), "partition_not_found");
+
+      expect(await stored(topic)).toEqual([
+        {
+          key: "k",
+          value: "v",
+          event_time_ms: -2,
+          headers: { a: "" },
+          header_list: [{ name: "a", value_b64: null }],
+        },
+      ]);
+    });
+
     test("header_list comes only where headers is not exact", async () => {
       const topic = await client().topic(1);
       const lists = [

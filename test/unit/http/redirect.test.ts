@@ -99,6 +99,7 @@ describe("every write route", () => {
       "POST /broker/topics",
       "POST /broker/topics/{topic}/produce",
       "POST /broker/topics/{topic}/produce-batch",
+      "POST /broker/topics/{topic}/produce-encoded",
       "POST /broker/topics/{topic}/produce-ndjson",
       "POST /broker/topics/{topic}/settings",
       "POST /broker/txn",

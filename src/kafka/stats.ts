@@ -29,6 +29,15 @@ export class KafkaStats {
   readonly closed = new Map<CloseReason, number>();
   /** Batches that were not stored, by Kafka's error number. */
   readonly refused = new Map<number, number>();
+  /** Requests that this node has passed to the leader, by whether a reply came. Each attempt counts. */
+  readonly relayed = new Map([
+    ["answered", 0],
+    ["unanswered", 0],
+  ]);
+
+  countRelayed(isAnswered: boolean): void {
+    countIn(this.relayed, isAnswered ? "answered" : "unanswered");
+  }
 
   countRequest(name: string): void {
     countIn(this.requests, name);

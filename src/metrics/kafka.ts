@@ -24,6 +24,9 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
   counters("ayder_kafka_requests_total", "Requests of Kafka clients.", () =>
     labelled("api", stats?.requests),
   ),
+  counters("ayder_kafka_relayed_requests_total", "Requests passed to the leader.", () =>
+    labelled("outcome", stats?.relayed),
+  ),
   counters("ayder_kafka_refused_batches_total", "Batches that got an error, by its number.", () =>
     labelled("error", stats?.refused),
   ),

@@ -17,6 +17,7 @@ import {
   makeCluster,
   startCluster,
 } from "../support/process/cluster.ts";
+import { metrics } from "../support/process/node-client.ts";
 
 setDefaultTimeout(180_000);
 const [WRITER, NARROW] = ["the-token-of-writers", "the-token-of-some"];
@@ -66,6 +67,19 @@ test("a follower creates, configures, extends and deletes a topic", async () => 
   expect((await shown()).partitions.length).toBe(4);
   const deleted = await client.ask(DELETE_TOPICS, { topics: [{ id }], timeoutMs });
   expect([only(deleted.topics).error, (await shown()).error]).toEqual([0, CODE.unknownTopicId]);
+});
+
+test("a follower counts the requests that it passes on, and the leader does not", async () => {
+  const nodes = [await cluster.follower(), await cluster.leader()];
+  const series = 'ayder_kafka_relayed_requests_total{outcome="answered"}';
+  const counts = () =>
+    Promise.all(nodes.map(async ({ url }) => only(await metrics(url, [series]))));
+  const [passed = 0, own = 0] = await counts();
+  for (const node of nodes) {
+    using client = await clientOf(node);
+    await client.ask(CREATE_TOPICS, creation("counted"));
+  }
+  expect(await counts()).toEqual([passed + 1, own]);
 });
 
 test("the leader applies the scope of the token that the follower has seen", async () => {

@@ -4,7 +4,7 @@
 import { FEATURE } from "../../model/features.ts";
 import type { RelayedRequest } from "../../model/relayed.ts";
 import { Grant, type ServingParts } from "../../serving/mod.ts";
-import type { Api, Call } from "../api.ts";
+import type { Api, Call, ConnectionCall } from "../api.ts";
 import { CODE } from "../codes.ts";
 import type { Field, Form, Given } from "../wire/fields.ts";
 import { ITEMS_MAX, WireReader } from "../wire/reader.ts";
@@ -26,7 +26,9 @@ interface LeaderApi<Request, Reply> extends Api<Request, Reply> {
 const BY_KEY = new Map<number, LeaderApi<unknown, unknown>>();
 
 /** Declares a request that works at every node, although only the leader can carry it out. */
-export function atLeader<Request, Reply>(declared: LeaderApi<Request, Reply>): Api<Request, Reply> {
+export function atLeader<Request, Reply>(
+  declared: LeaderApi<Request, Reply>,
+): Api<Request, Reply, ConnectionCall> {
   BY_KEY.set(declared.key, declared as LeaderApi<unknown, unknown>);
   return { ...declared, handle: (request, call) => carryOut(declared, request, call) };
 }
@@ -63,7 +65,7 @@ export async function serveRelayed(
 async function carryOut<Request, Reply>(
   declared: LeaderApi<Request, Reply>,
   given: Request,
-  call: Call,
+  call: ConnectionCall,
 ): Promise<Given<Reply>> {
   const { config, lifecycle, longPolls } = call.serving;
   const form = formOf(declared, call.version);
@@ -101,7 +103,7 @@ const NO_ANSWER = "No leader has answered in time: a change may still be stored 
 
 /** Resolves to the leader's reply; undefined if none has come. */
 async function askLeader(
-  call: Call,
+  call: ConnectionCall,
   key: number,
   body: string,
   waitMs: number,
@@ -109,15 +111,18 @@ async function askLeader(
   const { grant, version } = call;
   const access = grant.allows("full") ? "full" : grant.allows("write") ? "write" : "read";
   let reply: string | undefined;
+  let isSent = false;
   await call.serving.longPolls.wait(call.signal, Math.max(1, waitMs), (wake) => {
     const request = { key, version, body, access, topics: grant.patterns } as const;
     const cancel = call.broker.relay.ask(request, (answer) => {
       reply = answer;
       wake();
     });
-    if (cancel === undefined) queueMicrotask(wake);
+    isSent = cancel !== undefined;
+    if (!isSent) queueMicrotask(wake);
     return () => cancel?.();
   });
+  if (isSent) call.stats.countRelayed(reply !== undefined);
   return reply;
 }
 

@@ -289,6 +289,22 @@ async function readPage(
   return replies;
 }
 
+const rankOf = ({ error }: PartitionReply): number =>
+  error === CODE.unknownTopicOrPartition ? 2 : Number(error === CODE.unknownTopicId);
+
+/** Kafka's order: unknown topics follow the others, and unknown partitions come last. Neighbours of one topic share an entry. */
+function ordered(topics: readonly { id: Uint8Array; partitions: PartitionReply[] }[]) {
+  const entries: (typeof topics)[number][] = [];
+  for (const rank of [0, 1, 2])
+    for (const { id, partitions } of topics)
+      for (const reply of partitions) {
+        if (rankOf(reply) !== rank) continue;
+        if (entries.at(-1)?.id !== id) entries.push({ id, partitions: [] });
+        entries.at(-1)?.partitions.push(reply);
+      }
+  return entries;
+}
+
 /** Reads records. The node keeps no fetch sessions, so every request names all its partitions. */
 export const FETCH = api({
   name: "Fetch",
@@ -315,6 +331,9 @@ export const FETCH = api({
       next += partitions.length;
       return { name, id, partitions: replies.slice(next - partitions.length, next) };
     });
-    return { throttleMs: call.throttleMs, topics };
+    return {
+      throttleMs: call.throttleMs,
+      topics: call.version >= BY_ID ? ordered(topics) : topics,
+    };
   },
 });

@@ -60,6 +60,19 @@ test.each([13, 15, 17])("Fetch %d reads a topic by its id, and never its success
   expect(partOf(await client.ask(FETCH, fetchOf({ id }), v)).error).toBe(CODE.unknownTopicId);
 });
 
+test("a fetch by ids lists unknown topics and then unknown partitions last", async () => {
+  const id = await create("mixed");
+  const asked = (...indexes: number[]) => indexes.map((index) => ({ index, maxBytes: 1000 }));
+  const shown = async (...topics: { id: Uint8Array; partitions: ReturnType<typeof asked> }[]) =>
+    (await client.ask(FETCH, { maxBytes: 1000, topics }, 13)).topics.map(({ partitions }) =>
+      partitions.map(({ index, error }) => `${index}: ${error}`),
+    );
+  const known = { id, partitions: asked(99, 0) };
+  const unknown = { id: new Uint8Array(16).fill(7), partitions: asked(0) };
+  expect(await shown(unknown, known)).toEqual([["0: 0"], ["0: 100"], ["99: 3"]]);
+  expect(await shown(known)).toEqual([["0: 0", "99: 3"]]);
+});
+
 test("a fetch counts the real bytes behind its offset, not those of the average record", async () => {
   await create("uneven");
   await client.produce("uneven", 0, Array(2000).fill({ value: "x" }));

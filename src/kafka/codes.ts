@@ -76,6 +76,7 @@ export const CODE = {
   unreleasedInstanceId: 111,
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
+  transactionAbortable: 120,
   invalidRegularExpression: 128,
 } as const;
 

@@ -299,7 +299,11 @@ class Produce {
     if (!(decided instanceof Promise)) return decided;
     void inTime(call, decided).then((outcome) => {
       const error = errorOf(outcome);
-      part.end(OF_COORDINATOR.get(error) ?? error, false);
+      const isAbortable = error === CODE.invalidTransactionState && call.version >= 11;
+      part.end(
+        isAbortable ? CODE.transactionAbortable : (OF_COORDINATOR.get(error) ?? error),
+        false,
+      );
     });
     return undefined;
   }

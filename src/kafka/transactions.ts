@@ -158,8 +158,8 @@ export const TXN_OFFSET_COMMIT = api({
     }),
   }),
   reply: struct({ throttleMs: int32, topics: OUTCOMES }),
-  handle: (request, call) =>
-    changeEach(call, request.topics, (parts) =>
+  async handle(request, call) {
+    const { error, topics } = await changeEach(call, request.topics, (parts) =>
       coordinated(call, () =>
         call.broker.kafkaTransactions.addPositions(
           senderOf(call, request, call.version >= 5),
@@ -167,7 +167,22 @@ export const TXN_OFFSET_COMMIT = api({
           parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES })),
         ),
       ),
-    ),
+    );
+    if (error !== CODE.invalidTransactionState || call.version < 4) return { topics };
+    // From version 4 a client can abort after a write outside a transaction. Kafka names a missing partition first.
+    const codeIn = (name: string, partition: number): number =>
+      topicWith(call.broker, name, partition)
+        ? CODE.transactionAbortable
+        : CODE.unknownTopicOrPartition;
+    return {
+      topics: topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map((one) =>
+          one.error === error ? { ...one, error: codeIn(name, one.partition) } : one,
+        ),
+      })),
+    };
+  },
 });
 
 /** Commits or aborts a transaction. */

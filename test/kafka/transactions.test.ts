@@ -12,9 +12,16 @@ import {
 } from "../../src/kafka/admin/transactions.ts";
 import { CODE } from "../../src/kafka/codes.ts";
 import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { ADD_OFFSETS_TO_TXN, END_TXN, INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
+import { PRODUCE } from "../../src/kafka/produce.ts";
+import {
+  ADD_OFFSETS_TO_TXN,
+  END_TXN,
+  INIT_PRODUCER_ID,
+  TXN_OFFSET_COMMIT,
+} from "../../src/kafka/transactions.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
+import { encodeBatch } from "../support/kafka-batch.ts";
 import { transactor } from "../support/kafka-transactor.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
@@ -64,6 +71,24 @@ async function position(name: string, isStable = false) {
 }
 
 const metric = async (series: string): Promise<number> => only(await metrics(node.url, [series]));
+
+test("a write outside a transaction gets an abortable error in the versions that know it", async () => {
+  const { sender } = await producer("outside");
+  const records = encodeBatch([{ value: "v" }], { ...sender, sequence: 0, attributes: 16 });
+  const partitions = [0, 9].map((index) => ({ index, partition: index, records }));
+  const topics = [{ name: sender.id, partitions }];
+  const request = { ...sender, transactionalId: sender.id, group: "g", acks: -1, topics };
+  const errorsIn = async (api: typeof PRODUCE | typeof TXN_OFFSET_COMMIT, version: number) => {
+    // A batch for a missing partition ends its connection.
+    using own = await KafkaClient.connect(port);
+    const reply = await own.ask(api as typeof TXN_OFFSET_COMMIT, request, version);
+    return only(reply.topics).partitions.map(({ error }) => error);
+  };
+  expect(await errorsIn(PRODUCE, 10)).toEqual([48, 3]);
+  expect(await errorsIn(PRODUCE, 11)).toEqual([120, 3]);
+  expect(await errorsIn(TXN_OFFSET_COMMIT, 3)).toEqual([48, 48]);
+  expect(await errorsIn(TXN_OFFSET_COMMIT, 4)).toEqual([120, 3]);
+});
 
 describe.each([false, true])("with transaction.version 2: %p", (isVersionTwo) => {
   const begin = async (name: string, timeoutMs = 600_000) => {

@@ -50,6 +50,7 @@ const FORMAT_LIMITS = [
   "replica/healing/file-transfer.ts: PIECE_BYTES",
   "replica/members.ts: MEMBERS_MAX",
   "replica/replica.ts: READS_PER_MS",
+  "topics/names.ts: GROUP_NAME_BYTES_MAX",
   "topics/settings.ts: VALUE_CHARS_MAX",
 ];
 

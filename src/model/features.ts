@@ -44,6 +44,8 @@ export const FEATURE = {
   kafkaRelay: 4,
   /** Feature: Kafka's clients see the Raft term as the leader epoch. Every node must show it, and answer questions about it. */
   leaderEpochs: 4,
+  /** Feature: the name of a group of Kafka can be empty, or have more than 255 characters. */
+  wideGroupNames: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

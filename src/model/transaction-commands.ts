@@ -4,7 +4,7 @@
 //   transaction        key: number u64            value: start ms u64 | log id 8 | is committed u16 | id as UTF-8
 //                      no key                     value: the highest number so far, u64
 //   transactionRange   key: first offset u64      value: next offset u64 | number u64
-//   positionPending    key: number u64 | group    value: next offset + 1 u64 | leader epoch i32 | metadata
+//   positionPending    key: number u64 | group    value: next offset + 1 u64 | order u64 | leader epoch i32 | metadata
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import type { GroupNote } from "./group-commands.ts";
@@ -42,6 +42,8 @@ export interface PendingPosition extends PartitionPlace, GroupNote {
   readonly group: string;
   /** Negative: the group has no position then. */
   readonly nextOffset: number;
+  /** Of two pending positions, the one that was added later has the higher order. */
+  readonly order: number;
 }
 
 const TWO_32 = 2 ** 32;
@@ -140,14 +142,15 @@ const positionPlace = (number: number, position: PendingPosition): KeyedPlace =>
 export const positionSet = (number: number, position: PendingPosition): KeyedCommand =>
   commandOf(
     positionPlace(number, position),
-    new ByteWriter(12)
+    new ByteWriter(20)
       .u64(Math.min(Math.max(-1, position.nextOffset) + 1, Number.MAX_SAFE_INTEGER))
+      .u64(position.order)
       .u32(position.leaderEpoch >>> 0)
       .raw(position.metadata)
       .written(),
   );
 
-/** The command that takes a position from a transaction that ends. */
+/** The command that takes a position from its transaction. */
 export const positionRemoved = (number: number, position: PendingPosition): KeyedCommand =>
   commandOf(positionPlace(number, position), undefined);
 
@@ -162,7 +165,8 @@ export function decodePosition(place: KeyedPlace, value: Uint8Array): PendingPos
     partition: place.partition,
     group: groupIn(place.key),
     nextOffset: getU64(view, 0) - 1,
-    leaderEpoch: view.getInt32(8, true),
-    metadata: new Uint8Array(value.subarray(12)),
+    order: getU64(view, 8),
+    leaderEpoch: view.getInt32(16, true),
+    metadata: new Uint8Array(value.subarray(20)),
   };
 }

@@ -24,9 +24,12 @@ export const LABEL_RULE = "must be 1 to 255 printable characters and neither . n
  */
 export const isLabel = (text: string): boolean => LABEL.test(text) && text !== "." && text !== "..";
 
-/** Whether a Kafka client may name a group so: any 1 to 255 characters. Only the node's own groups begin with U+0000. */
+/** What the longest label takes. A group's name is in memory once for each of its partitions. */
+const GROUP_NAME_BYTES_MAX = 1020;
+
+/** Whether a Kafka client may name a group so: any text of up to 1,020 bytes. Only the node's own groups begin with U+0000. */
 export const isKafkaGroupName = (text: string): boolean =>
-  /^.{1,255}$/su.test(text) && text[0] !== "\0";
+  Buffer.byteLength(text) <= GROUP_NAME_BYTES_MAX && text[0] !== "\0";
 
 /** Whether a topic is internal in Kafka. Its clients must not create it here: tools would take the empty topic for Kafka's. */
 export const isKafkasOwn = (topic: string): boolean =>

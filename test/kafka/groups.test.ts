@@ -225,7 +225,15 @@ test("a group may have any characters in its name, and HTTP reaches it", async (
   await using node = await start();
   const { client, http } = node;
   await client.produce("t", 0, records(3));
-  const names = ["a/b c?%#", "line\nbreak", "nul\0", "nul", "\u200b", "😀".repeat(255)];
+  const names = [
+    "a/b c?%#",
+    "line\nbreak",
+    "nul\0",
+    "nul",
+    "\u200b",
+    "😀".repeat(255),
+    "x".repeat(1020),
+  ];
   for (const group of names) {
     expect(await commit(client, { group }, 1)).toBe(CODE.none);
     const encoded = encodeURIComponent(group);
@@ -239,8 +247,38 @@ test("a group may have any characters in its name, and HTTP reaches it", async (
   expect(await metrics(node.url, ["ayder_group_lag_records"])).toEqual([names.length]);
   for (const group of names) await http(`/broker/groups/t/${encodeURIComponent(group)}`, "DELETE");
   expect(await listed(client)).toEqual([]);
-  for (const group of ["", "x".repeat(256)])
-    expect(await commit(client, { group }, 1)).toBe(CODE.invalidGroupId);
+  expect(await commit(client, { group: "x".repeat(1021) }, 1)).toBe(CODE.invalidGroupId);
+});
+
+test("a group with an empty name keeps offsets, is listed page by page, and can be deleted", async () => {
+  await using node = await start();
+  const { client, http } = node;
+  for (const group of ["", "g"]) expect(await commit(client, { group }, 1)).toBe(CODE.none);
+  expect((await fetchPosition(client, "")).nextOffset).toBe(1);
+  expect(await listed(client)).toEqual(["", "g"]);
+  for (const path of ["/broker/groups/t?limit=1", "/broker/groups?limit=1"]) {
+    const seen: string[] = [];
+    for (let after: unknown = ""; after !== null && seen.length < 3; ) {
+      const page = await http(`${path}&after=${encodeURIComponent(String(after))}`);
+      seen.push(...(page["groups"] as { group: string }[]).map(({ group }) => group));
+      after = page["next_after"];
+    }
+    expect(seen).toEqual(["", "g"]);
+  }
+  await client.ask(DELETE_GROUPS, { groups: [""] });
+  expect(await listed(client)).toEqual(["g"]);
+});
+
+test("a member's commit for an unknown group gets an error that its version knows", async () => {
+  await using node = await start();
+  const topics = [{ name: "t", partitions: [{ partition: 0, nextOffset: 1 }] }];
+  const request = { group: "g", generation: 1, memberId: "m", topics };
+  const errorIn = async (version: number) =>
+    only(only((await node.client.ask(OFFSET_COMMIT, request, version)).topics).partitions).error;
+  expect([await errorIn(8), await errorIn(9)]).toEqual([
+    CODE.unknownMemberId,
+    CODE.groupIdNotFound,
+  ]);
 });
 
 test("positions survive kill -9 and a backup exactly as they were sent", async () => {

@@ -21,8 +21,17 @@ import { noteBytesOf, type TopicsState } from "../../topics/mod.ts";
 const NONE = -1;
 const ABSENT = -2;
 
+/** A group in one partition. */
+export interface GroupPartition {
+  readonly topicId: number;
+  readonly partition: number;
+  readonly group: string;
+}
+
 /** Writes offset commits, resets and deletions of consumer groups to the log, and tracks them until they are applied. */
 export class GroupCommits {
+  /** Called after the plain commit of a Kafka client is in the log. It may add commands, and begin another entry. */
+  onCommitted: (place: GroupPartition) => void = () => undefined;
   readonly #replica: Replica;
   readonly #groupsMax: number;
   /** Offset commits in unapplied log entries, by topic, partition and consumer group. `weight` counts the groups that they create. */

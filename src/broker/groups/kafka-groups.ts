@@ -3,6 +3,7 @@
 
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
+import { FEATURE } from "../../model/features.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../model/group-commands.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -91,6 +92,8 @@ interface Parts {
   readonly waitingMax: number;
 }
 
+const SHORT_NAME = /^[^\0].{0,254}$/su;
+
 const refused = (error: GroupError): Outcome<never> => Promise.resolve(fail(error));
 
 /** Connects the coordinator to the leader: its clock, its topics, its log and the members that use HTTP. */
@@ -126,8 +129,15 @@ export class KafkaGroups {
     return this.#parts.kafka.names();
   }
 
-  #gate(group: string): GroupError | undefined {
-    if (!isKafkaGroupName(group)) return "invalidGroupId";
+  /** Whether the feature level allows a name. A leader of version 0.3.0 could not delete a group that it cannot name. */
+  isName(group: string): boolean {
+    const isWide = this.#parts.replica.state.featureLevel >= FEATURE.wideGroupNames;
+    return isKafkaGroupName(group) && (isWide || SHORT_NAME.test(group));
+  }
+
+  /** Why this node takes no request for a group. As in Kafka, an empty name is only for plain commits and for deletion. */
+  #gate(group: string, mayBeEmpty = false): GroupError | undefined {
+    if (!this.isName(group) || (group === "" && !mayBeEmpty)) return "invalidGroupId";
     return this.#parts.replica.isLeading ? undefined : "notCoordinator";
   }
 
@@ -141,7 +151,7 @@ export class KafkaGroups {
     if (gate !== undefined) return refused(gate);
     if (sessionMs < memberSessionMsMin || sessionMs > memberSessionMsMax)
       return refused("invalidSessionTimeout");
-    if (!isKafkaGroupName(protocolType) || protocols.length > memberProtocolsMax)
+    if (!SHORT_NAME.test(protocolType) || protocols.length > memberProtocolsMax)
       return refused("inconsistentGroupProtocol");
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
     if (bytes > memberBytesMax) return refused("messageTooLarge");
@@ -251,7 +261,8 @@ export class KafkaGroups {
    * that assigns partitions itself has no generation, and may commit while the group has no members.
    */
   fence(caller: Caller): GroupError | undefined {
-    if (caller.generation < 0 && !this.#hasMembers(caller.group)) return this.#gate(caller.group);
+    if (caller.generation < 0 && !this.#hasMembers(caller.group))
+      return this.#gate(caller.group, true);
     return this.#ask(caller.group, (group) => group.commitError(caller, this.#nowMs));
   }
 
@@ -299,8 +310,26 @@ export class KafkaGroups {
 
   /** Stores positions, all in one log entry. Resolves with the error of each, once that entry is applied. */
   commit(caller: Caller, positions: readonly Position[]): Outcome<Errors> {
+    const { commits, store } = this.#parts;
+    const { group } = caller;
     const error = this.fence(caller);
-    return error === undefined ? this.#write(this.plan(caller.group, positions)) : refused(error);
+    // Unless groups are stored, a change of leader forgets them. Their members must join again, not give up.
+    if (error === "unknownMemberId" && store.isOn && !this.#exists(group))
+      return refused("groupIdNotFound");
+    if (error !== undefined) return refused(error);
+    const plan = this.plan(group, positions);
+    const write = (): void => {
+      plan.write();
+      for (const [i, position] of positions.entries()) {
+        const topic = plan.errors[i] === undefined ? this.#topicOf(position) : undefined;
+        if (topic) commits.onCommitted({ topicId: topic.id, partition: position.partition, group });
+      }
+    };
+    return this.#write({ ...plan, write });
+  }
+
+  #exists(name: string): boolean {
+    return this.group(name) !== undefined || this.positions(name).length > 0;
   }
 
   #write({ errors, bytes, write }: PositionPlan): Outcome<Errors> {
@@ -341,7 +370,7 @@ export class KafkaGroups {
 
   /** Deletes a group without members from all topics, which the client must cover. */
   delete(name: string, covers: Covers): Outcome<undefined> {
-    const gate = this.#gate(name);
+    const gate = this.#gate(name, true);
     if (gate !== undefined) return refused(gate);
     const { kafka } = this.#parts;
     const places = this.positions(name);
@@ -361,8 +390,7 @@ export class KafkaGroups {
 
   /** Deletes a group's positions in topics that none of its members reads. Resolves with the error of each. */
   deletePositions(name: string, places: readonly Place[]): Outcome<Errors> {
-    const isKnown = this.group(name) !== undefined || this.positions(name).length > 0;
-    const error = this.#gate(name) ?? (isKnown ? undefined : "groupIdNotFound");
+    const error = this.#gate(name) ?? (this.#exists(name) ? undefined : "groupIdNotFound");
     return error === undefined ? this.#write(this.#removal(name, places)) : refused(error);
   }
 

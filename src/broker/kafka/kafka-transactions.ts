@@ -10,7 +10,7 @@ import type { EncodedBatch } from "../../model/produce.ts";
 import { EPOCH_MAX } from "../../model/producer-codec.ts";
 import { type IdState, NOBODY, type ProducerEpoch } from "../../model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { isKafkaGroupName, nameOfPlace } from "../../topics/mod.ts";
+import { nameOfPlace } from "../../topics/mod.ts";
 import type { Caller, GroupError } from "../groups/classic-protocol.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
@@ -41,7 +41,7 @@ interface Parts {
   readonly producer: Producer;
   readonly sequences: Sequences;
   readonly commits: GroupCommits;
-  readonly groups: Pick<KafkaGroups, "fence" | "plan">;
+  readonly groups: Pick<KafkaGroups, "fence" | "isName" | "plan">;
 }
 
 const DONE = succeed(undefined);
@@ -210,7 +210,7 @@ export class KafkaTransactions {
       const { group } = caller;
       const writable = this.#writable(sender, state);
       if (!writable.ok) return writable;
-      if (!isKafkaGroupName(group)) return fail("invalidGroupId");
+      if (group === "" || !groups.isName(group)) return fail("invalidGroupId");
       const running = this.logged.running.get(sender.id);
       if (running === undefined && !this.#staged.has(sender.id)) return succeed([]);
       // Before version 3 the request names no member, and only the transactional id fences.

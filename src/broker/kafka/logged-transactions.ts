@@ -22,7 +22,7 @@ import {
 import { type IdState, NOBODY } from "../../model/transactional-id.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
 import { nameOfPlace } from "../../topics/mod.ts";
-import { GroupCommits } from "../groups/group-commits.ts";
+import { GroupCommits, type GroupPartition } from "../groups/group-commits.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
@@ -52,9 +52,11 @@ export interface Running {
   readonly lowest: Map<number, number>;
 }
 
-const nameOf = (position: PendingPosition): string => `${nameOfPlace(position)} ${position.group}`;
+type NewPosition = Omit<PendingPosition, "order">;
 
-const bytesOf = ({ group, metadata }: PendingPosition): number => {
+const nameOf = (position: GroupPartition): string => `${nameOfPlace(position)} ${position.group}`;
+
+const bytesOf = ({ group, metadata }: NewPosition): number => {
   const name = encodeText(group);
   return GroupCommits.bytesOf(name) + metadata.length + COMMAND_RESERVED_BYTES + name.length;
 };
@@ -72,6 +74,9 @@ export class LoggedTransactions {
   /** The term for which `#running` was loaded. */
   #term: Term | undefined;
   #lastNumber = 0;
+  #lastOrder = 0;
+  /** The transactions that have a position, by its group and partition. */
+  readonly #holders = new Map<string, Set<Running>>();
   /** The newest unapplied range of each partition. Its weight counts new ranges. */
   readonly #ranges: Pending<TransactionRange>;
 
@@ -79,6 +84,7 @@ export class LoggedTransactions {
     this.#parts = parts;
     this.#tuning = tuning;
     this.#ranges = parts.replica.leadership.pending();
+    parts.commits.onCommitted = (place) => this.#overtake(place, Infinity);
   }
 
   /** The open transactions. None if this node does not lead. */
@@ -86,6 +92,7 @@ export class LoggedTransactions {
     const term = this.#parts.replica.leadership.term();
     if (term.isOver || term !== this.#term) {
       this.#running.clear();
+      this.#holders.clear();
       this.memoryBytes = 0;
       this.#term = term;
       if (!term.isOver) this.#load();
@@ -129,11 +136,42 @@ export class LoggedTransactions {
   }
 
   #hold(running: Running, position: PendingPosition): void {
-    const earlier = running.positions.get(nameOf(position));
+    const name = nameOf(position);
+    this.#release(running, name);
     this.memoryBytes -= memoryOf(running);
-    running.positions.set(nameOf(position), position);
-    running.positionBytes += bytesOf(position) - (earlier === undefined ? 0 : bytesOf(earlier));
+    running.positions.set(name, position);
+    running.positionBytes += bytesOf(position);
     this.memoryBytes += memoryOf(running);
+    this.#holders.set(name, (this.#holders.get(name) ?? new Set<Running>()).add(running));
+    this.#lastOrder = Math.max(this.#lastOrder, position.order);
+  }
+
+  #release(running: Running, name: string): void {
+    const position = running.positions.get(name);
+    if (position === undefined) return;
+    this.memoryBytes -= memoryOf(running);
+    running.positions.delete(name);
+    running.positionBytes -= bytesOf(position);
+    this.memoryBytes += memoryOf(running);
+    const holders = this.#holders.get(name);
+    holders?.delete(running);
+    if (holders?.size === 0) this.#holders.delete(name);
+  }
+
+  /**
+   * Drops the pending positions that are older than one that has just been committed. The removals join its entry, or follow it
+   * if that is full. They never precede it, because a change of leader could then lose both positions.
+   */
+  #overtake(place: GroupPartition, order: number): void {
+    if (this.running.size === 0) return;
+    const name = nameOf(place);
+    for (const running of this.#holders.get(name) ?? []) {
+      const position = running.positions.get(name);
+      if (position === undefined || position.order > order) continue;
+      this.#parts.replica.batcher.open(bytesOf(position));
+      this.#add(positionRemoved(running.head.number, position));
+      this.#release(running, name);
+    }
   }
 
   /** Opens a transaction; undefined if the open ones take all their memory. */
@@ -184,9 +222,9 @@ export class LoggedTransactions {
   }
 
   /** Adds checked positions to a transaction. Returns false, and adds none, if its end would not fit one entry or they lack memory. */
-  addPositions(running: Running, positions: readonly PendingPosition[]): boolean {
+  addPositions(running: Running, positions: readonly NewPosition[]): boolean {
     const { batcher, gate, writes } = this.#parts.replica;
-    const sumOf = (some: readonly PendingPosition[]): number =>
+    const sumOf = (some: readonly NewPosition[]): number =>
       some.reduce((sum, position) => sum + bytesOf(position), 0);
     const bytes = sumOf(positions);
     const replaced = new Set(positions.flatMap((one) => running.positions.get(nameOf(one)) ?? []));
@@ -196,7 +234,8 @@ export class LoggedTransactions {
     if (grownBytes > 0 && this.memoryBytes >= this.#tuning.stagedBytesMax) return false;
     if (bytes === 0) return true;
     batcher.open(bytes);
-    for (const position of positions) {
+    for (const added of positions) {
+      const position = { ...added, order: this.#lastOrder + 1 };
       this.#add(positionSet(running.head.number, position));
       this.#hold(running, position);
     }
@@ -207,13 +246,15 @@ export class LoggedTransactions {
   /** Ends a transaction, and writes `next` as the state of its id. This checks no limit: nothing may make a commit fail. */
   end(running: Running, isCommit: boolean, next: IdState): void {
     const { replica, ids } = this.#parts;
-    const { head, positions, positionBytes } = running;
+    const { head, positionBytes } = running;
+    const positions = [...running.positions.values()];
     replica.batcher.open(
       positionBytes + 2 * TransactionalIds.bytesOf(head.id, next) + COMMAND_RESERVED_BYTES,
     );
-    for (const position of positions.values()) {
+    for (const position of positions) {
       if (isCommit) this.#position(position);
       this.#add(positionRemoved(head.number, position));
+      this.#release(running, nameOf(position));
     }
     this.#add(
       isCommit ? transactionSet({ ...head, isCommitted: true }) : transactionRemoved(head.number),
@@ -221,6 +262,7 @@ export class LoggedTransactions {
     ids.set(head.id, next);
     this.#running.delete(head.id);
     this.memoryBytes -= memoryOf(running);
+    if (isCommit) for (const position of positions) this.#overtake(position, position.order);
   }
 
   #position(position: PendingPosition): void {

@@ -31,7 +31,8 @@ export function groupsOf(
   for (let last = after; ; ) {
     const group = nextGroup(broker, topic.id, last);
     if (group === undefined) return { groups, nextAfter: null };
-    if (groups.length >= limit && last !== undefined) return { groups, nextAfter: last };
+    // No page ends with the empty name of a Kafka group, because an empty `after` asks for the first page.
+    if (groups.length >= limit && last) return { groups, nextAfter: last };
     for (const [partition, committed] of broker.groupOffsets(topic.id, group).entries()) {
       const lag = topic.recordCount(partition, (committed ?? -1) + 1);
       if (committed !== undefined || lag > 0)

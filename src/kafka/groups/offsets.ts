@@ -68,6 +68,12 @@ export async function changeEach<Part extends { readonly partition: number }>(
   };
 }
 
+/** What older clients get for the errors of a commit that they do not know. */
+const BEFORE_VERSION_9: Partial<Record<GroupError, GroupError>> = {
+  staleMemberEpoch: "illegalGeneration",
+  groupIdNotFound: "unknownMemberId",
+};
+
 /** Stores positions of a group, all in one log entry. */
 export const OFFSET_COMMIT = api({
   name: "OffsetCommit",
@@ -98,9 +104,8 @@ export const OFFSET_COMMIT = api({
       if (error !== undefined) return fail(error);
       const positions = parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES }));
       const committed = await call.broker.kafkaGroups.commit(callerOf(request), positions);
-      const isUnknownError =
-        !committed.ok && committed.error === "staleMemberEpoch" && call.version < 9;
-      return isUnknownError ? fail("illegalGeneration") : committed;
+      if (committed.ok || call.version >= 9) return committed;
+      return fail(BEFORE_VERSION_9[committed.error] ?? committed.error);
     }),
 });
 

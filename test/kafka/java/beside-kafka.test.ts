@@ -9,6 +9,7 @@ import {
   CREATE_TOPICS,
   DELETE_TOPICS,
 } from "../../../src/kafka/admin/topics.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
 import { DELETE_GROUPS } from "../../../src/kafka/groups/directory.ts";
 import {
   FIND_COORDINATOR,
@@ -363,6 +364,12 @@ const SCENARIOS: Record<string, Scenario> = {
     await commit(1, { group: "" }),
     await commit(1, { group: "g".repeat(300) }),
   ],
+  "a name of a group with 2,000 bytes": ({ commit }) => commit(1, { group: "g".repeat(2000) }),
+  "a join of the consumer protocol without a rebalance timeout": ({ client, name }) =>
+    patiently(async () => {
+      const join = { group: name, memberId: "m", epoch: 0, names: [name], owned: [] };
+      return (await client.ask(CONSUMER_GROUP_HEARTBEAT, join, 1)).error;
+    }),
   "the end after a commit": async ({ producer, offsetAt }) => {
     const { send, end } = await producer(true);
     await patiently(() => send(0, ONE));
@@ -381,23 +388,29 @@ const SCENARIOS: Record<string, Scenario> = {
     const { move, end } = await producer(true);
     return [await patiently(() => move(5)), await commit(9), await end(true), await settled()];
   },
+  "a stable read of a position that a later commit has overtaken": async ({
+    producer,
+    commit,
+    committed,
+  }) => {
+    const { move } = await producer(true);
+    return [await patiently(() => move(5)), await commit(9), await committed(true)];
+  },
 };
 
 const ACCEPTED: Record<string, string> = {
   "a commit that a fenced producer repeats":
     "It succeeds, because Flink repeats its last commit after a recovery.",
-  "a batch outside a transaction, in Produce 11":
-    "Error 48 as in earlier versions, not 120. Only a faulty client gets either.",
   "a commit with an epoch that no leader has had":
     "It reads back as -1. A consumer would wait for ever for an epoch from before a restore.",
-  "a member's commit for an unknown group, in OffsetCommit 9":
-    "Error 25 as in earlier versions, not 69. The member joins again.",
-  "an empty and a very long name of a group":
-    "Groups are shared with HTTP, where a name is part of a path.",
+  "a name of a group with 2,000 bytes":
+    "Error 24. The name is in memory once for each partition, so it may have 1,020 bytes.",
+  "a join of the consumer protocol without a rebalance timeout":
+    "Error 25, not 42. librdkafka can send it, and joins again after 25 but gives up after 42.",
   "the end after a commit": "No marker takes an offset.",
   "read_uncommitted beside an open transaction": "No reader sees a record that may be aborted.",
-  "a plain commit between a transaction's position and its end":
-    "The commit that takes effect last wins, so a transaction's position always belongs to its records.",
+  "a stable read of a position that a later commit has overtaken":
+    "No error 88, because the open transaction cannot move the group any more.",
 };
 
 describe.if(hasJava())("a node and Kafka", () => {

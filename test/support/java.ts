@@ -6,10 +6,11 @@ import { hasTools } from "./available.ts";
 
 const KAFKA = "4.4.0";
 const FLINK = "2.2.1";
+const SPARK = "4.2.1";
 const kafka = (...names: readonly string[]): string[] =>
   names.map((name) => `org.apache.kafka:${name}:${KAFKA}`);
 
-/** The libraries of each kind of program. Flink brings a Kafka client of its own. */
+/** The libraries of each kind of program. Flink and Spark bring Kafka clients of their own. */
 const ARTIFACTS = {
   kafka: kafka("kafka_2.13", "kafka-streams", "connect-runtime", "connect-json"),
   mirror: ["org.apache.kafka:connect-mirror:3.9.1"],
@@ -17,6 +18,14 @@ const ARTIFACTS = {
     `org.apache.flink:flink-clients:${FLINK}`,
     `org.apache.flink:flink-connector-base:${FLINK}`,
     "org.apache.flink:flink-connector-kafka:5.0.0-2.2",
+  ],
+  spark: [
+    `org.apache.spark:spark-sql_2.13:${SPARK}`,
+    `org.apache.spark:spark-sql-kafka-0-10_2.13:${SPARK}`,
+  ],
+  debezium: [
+    ...kafka("connect-runtime", "connect-json"),
+    "io.debezium:debezium-connector-postgres:3.7.1.Final",
   ],
 };
 
@@ -53,6 +62,8 @@ export interface JavaProcess extends AsyncDisposable {
   output(): string;
   readonly exited: Promise<number>;
   isAlive(): boolean;
+  /** Sends a signal, and waits for the end. Disposal sends SIGKILL. */
+  stop(signal: NodeJS.Signals): Promise<void>;
 }
 
 /** Starts a class, or a source file. It keeps its temporary files in `directory`. */
@@ -75,13 +86,15 @@ export function startProgram(directory: string, ...command: string[]): JavaProce
   const read = [child.stdout, child.stderr].map(async (stream) => {
     for await (const piece of stream) output += Buffer.from(piece).toString();
   });
+  const stop = async (signal: NodeJS.Signals): Promise<void> => {
+    child.kill(signal);
+    await child.exited;
+  };
   return {
     output: () => output,
     exited: Promise.all(read).then(() => child.exited),
     isAlive: () => child.exitCode === null && child.signalCode === null,
-    async [Symbol.asyncDispose]() {
-      child.kill("SIGKILL");
-      await child.exited;
-    },
+    stop,
+    [Symbol.asyncDispose]: () => stop("SIGKILL"),
   };
 }

@@ -10,6 +10,7 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import type { Shares } from "../model/shares.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import {
   abortedCountOf,
@@ -35,6 +36,8 @@ export interface ControlLimits {
   readonly groupIdleMsMax: number;
   /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
   readonly waitingMax: number;
+  /** Undefined: no token has a scope. */
+  readonly shares?: Shares | undefined;
 }
 
 /** The port to start offsets that lie in packs. It fails when the bucket does. */

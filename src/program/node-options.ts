@@ -7,6 +7,7 @@ import type { Logger } from "../lib/logger.ts";
 import type { LoopTrace } from "../lib/loop-trace.ts";
 import type { Disk } from "../log/mod.ts";
 import { reserveFor } from "../log/mod.ts";
+import type { Shares } from "../model/shares.ts";
 import type { NodeOptions } from "../node/mod.ts";
 import { Node } from "../node/mod.ts";
 import { ClusterTransport } from "../peers/mod.ts";
@@ -52,12 +53,13 @@ export interface NodeParts {
   readonly clock: Clock;
   readonly transport: Transport;
   readonly httpUrl: string;
+  readonly shares?: Shares;
 }
 
 /** Creates a node from its configuration. Call `open` next. */
 export function createNode(
   config: Config,
-  { httpUrl, ...parts }: NodeParts,
+  { httpUrl, shares, ...parts }: NodeParts,
   events: Pick<NodeOptions, "sink" | "bucket" | "onReplaced" | "onLive">,
   nodeId = config.cluster?.nodeId ?? NODE_ID,
 ): Node {
@@ -108,6 +110,7 @@ export function createNode(
       keysMax: config.keysMax,
       bytesMax: config.keyBytesMax,
       namespacesMax: limits.NAMESPACES_MAX,
+      shares,
     },
     rocketLimits: config.rocket,
     random: Math.random,

@@ -74,7 +74,7 @@ export async function startNode(
   signals.renew = () => renewal.look(true);
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
   setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
-  const parts = { logger, trace, disk, clock, transport, httpUrl };
+  const parts = { logger, trace, disk, clock, transport, httpUrl, shares: serving.shares };
   let isServing = false;
   let isStopping = false;
   const node = createNode(config, parts, {

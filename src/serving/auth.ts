@@ -3,6 +3,7 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Access, Token, TopicPattern } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { type Scope, scopeOf } from "../model/scopes.ts";
 import { RateLimiter } from "./rate-limiter.ts";
 import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts";
 
@@ -18,8 +19,14 @@ function nameOf(scope: readonly TopicPattern[]): string {
   return prefixes.length === 1 ? joined : `+${digest(joined).toString("base64url")}`;
 }
 
+const textOf = ({ prefix, isExact }: TopicPattern): string => (isExact ? prefix : `${prefix}*`);
+
+/** The scope of a token. */
+export const scopeOfToken = ({ scope }: Pick<Token, "scope">): Scope => scopeOf(scope?.map(textOf));
+
 /** The permissions of one bearer token. */
 export class Grant {
+  readonly scope: Scope;
   readonly #rank: number;
   readonly #scope: Token["scope"];
   readonly #keyPrefix: string;
@@ -37,6 +44,7 @@ export class Grant {
     this.expiresMs = expiresMs;
     this.#rank = RANK[token.access];
     this.#scope = token.scope;
+    this.scope = scopeOfToken(token);
     this.#keyPrefix = token.scope === undefined ? "" : `${nameOf(token.scope)}\0`;
     this.limiter = limiter ?? (token.rate && new RateLimiter(token.rate));
   }
@@ -80,7 +88,7 @@ export class Grant {
 
   /** The topics that the token covers, like `orders.*`; undefined for all. */
   get patterns(): readonly string[] | undefined {
-    return this.#scope?.map(({ prefix, isExact }) => (isExact ? prefix : `${prefix}*`));
+    return this.#scope?.map(textOf);
   }
 
   /** Whether the token applies to the whole node instead of some topics. */

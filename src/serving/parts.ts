@@ -2,6 +2,7 @@
 
 import type { BrokerApi } from "../broker/mod.ts";
 import type { Config } from "../config/mod.ts";
+import type { Shares } from "../model/shares.ts";
 import type { QueryProcesses } from "../queries/mod.ts";
 import type { Admission } from "./admission.ts";
 import type { Alarms } from "./alarms.ts";
@@ -19,6 +20,8 @@ export interface ServingParts {
   readonly config: Config;
   readonly broker: BrokerApi;
   readonly authority: Authority;
+  /** The scopes of the tokens, with their shares of the node's tables and budgets. */
+  readonly shares: Shares;
   readonly alarms: Alarms;
   readonly admission: Admission;
   readonly replyMemory: ReplyMemory;

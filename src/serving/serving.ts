@@ -3,10 +3,11 @@
 import type { BrokerApi } from "../broker/mod.ts";
 import type { Config, Token } from "../config/mod.ts";
 import { limits } from "../config/mod.ts";
+import { Shares } from "../model/shares.ts";
 import type { QueryProcesses } from "../queries/mod.ts";
 import { Admission } from "./admission.ts";
 import { Alarms } from "./alarms.ts";
-import { Authority } from "./auth.ts";
+import { Authority, scopeOfToken } from "./auth.ts";
 import { Completions } from "./completions.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
@@ -46,6 +47,7 @@ export class Serving implements ServingParts {
   /** A stand-in that answers "not ready" while the node's log is not open. A re-sync replaces the broker. */
   broker: BrokerApi;
   authority: Authority;
+  readonly shares = new Shares();
   readonly alarms = new Alarms();
   readonly admission: Admission;
   readonly replyMemory: ReplyMemory;
@@ -63,6 +65,7 @@ export class Serving implements ServingParts {
     this.queries = queries;
     this.config = config;
     this.authority = new Authority(config.tokens);
+    this.shares.configure(config.tokens.map(scopeOfToken));
     this.admission = new Admission(config.inflightBytesMax);
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
@@ -72,6 +75,7 @@ export class Serving implements ServingParts {
   /** Replaces the bearer tokens that the node accepts. */
   useTokens(tokens: readonly Token[]): void {
     this.authority = new Authority(tokens, this.authority);
+    this.shares.configure(tokens.map(scopeOfToken));
   }
 
   /** Accepts no more connections, waits a limited time for requests in flight, then closes all connections. */

@@ -102,6 +102,10 @@ export class Listeners {
     return this.serving.completions;
   }
 
+  get shares(): Serving["shares"] {
+    return this.serving.shares;
+  }
+
   use(broker: Broker | undefined): void {
     this.#broker = broker;
     this.serving.broker = broker ?? WAITING_BROKER;

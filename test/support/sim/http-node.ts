@@ -89,7 +89,11 @@ export async function startHttpNode(
     {
       limits: LOG_LIMITS,
       rocket: config.rocket,
-      brokerLimits: { topicsMax: limits.TOPICS_MAX, partitionsMax: limits.PARTITIONS_MAX },
+      brokerLimits: {
+        topicsMax: limits.TOPICS_MAX,
+        partitionsMax: limits.PARTITIONS_MAX,
+        shares: serving.shares,
+      },
       sink: serving.completions,
       requestTurn: () => setImmediate(run("turn")),
     },

@@ -8,6 +8,7 @@ import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import type { ProduceSink } from "../../../src/model/produce.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
+import type { Shares } from "../../../src/model/shares.ts";
 import { Node } from "../../../src/node/mod.ts";
 import type { Clock, Replica } from "../../../src/replica/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
@@ -61,7 +62,9 @@ export class SimMember {
   /** Replies to each produce request in order, by request id (`waiter`). */
   readonly outcomes = new Map<number, (Stored | { readonly refused: Refusal })[]>();
   /** Set before a start, it gets the outcomes of writes instead of `outcomes`, and each new broker; undefined during a re-sync. */
-  listeners: { readonly sink: ProduceSink; use(broker: Broker | undefined): void } | undefined;
+  listeners:
+    | { readonly sink: ProduceSink; readonly shares: Shares; use(broker: Broker | undefined): void }
+    | undefined;
   readonly #cluster: SimCluster;
   readonly #index: number;
   readonly #prng: Prng;
@@ -221,7 +224,7 @@ export class SimMember {
       limits: { ...LIMITS, ...options.limits },
       featureLevelMax: this.#featureLevelMax,
       settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
-      brokerLimits: BROKER_LIMITS,
+      brokerLimits: { ...BROKER_LIMITS, shares: this.listeners?.shares },
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onReplaced: () => this.listeners?.use(undefined),

@@ -11,6 +11,7 @@ import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import type { ProduceSink } from "../../../src/model/produce.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
+import type { Shares } from "../../../src/model/shares.ts";
 import type { NodeTuning } from "../../../src/node/mod.ts";
 import { Node } from "../../../src/node/mod.ts";
 import { noPeers, type Replica } from "../../../src/replica/mod.ts";
@@ -45,7 +46,7 @@ export interface SimNodeOptions {
   readonly rocket?: RocketLimits;
   /** Highest feature level of the log that the node supports. Default: the newest one. */
   readonly featureLevelMax?: number;
-  readonly brokerLimits?: Partial<typeof BROKER_LIMITS>;
+  readonly brokerLimits?: Partial<typeof BROKER_LIMITS & { shares: Shares }>;
   readonly keyMemoryBytesMax?: number;
   readonly tuning?: NodeTuning;
   /** Receives the outcomes of the simulated node's writes. By default, they are collected in `outcomes`. */

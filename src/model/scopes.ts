@@ -1,0 +1,40 @@
+// The topics of a token as one string, so that scopes can be compared, stored and shown: patterns like `orders` and `payments.*`,
+// sorted and joined by `+`. Tokens for the same topics have the same string.
+
+/** A set of topics and namespaces. */
+export type Scope = string;
+
+/** The scope of a token that names no topics. */
+export const ALL_TOPICS: Scope = "";
+
+const patternsOf = (scope: Scope): readonly string[] =>
+  scope === ALL_TOPICS ? ["*"] : scope.split("+");
+
+/** Whether a pattern matches a name, or all that another pattern matches. */
+const includes = (pattern: string, other: string): boolean =>
+  pattern.endsWith("*") ? other.startsWith(pattern.slice(0, -1)) : pattern === other;
+
+/** The scope of some patterns; undefined stands for all topics. Patterns that add nothing are left out. */
+export function scopeOf(patterns: readonly string[] | undefined): Scope {
+  if (patterns === undefined || patterns.includes("*")) return ALL_TOPICS;
+  const distinct = [...new Set(patterns)].sort();
+  return distinct
+    .filter((one) => !distinct.some((other) => other !== one && includes(other, one)))
+    .join("+");
+}
+
+/** Whether a scope has a topic or a namespace. */
+export const hasName = (scope: Scope, name: string): boolean =>
+  patternsOf(scope).some((pattern) => includes(pattern, name));
+
+/** Whether `outer` has all topics of `inner`. */
+export const covers = (outer: Scope, inner: Scope): boolean =>
+  outer === inner || patternsOf(inner).every((pattern) => hasName(outer, pattern));
+
+/** Whether some topic is in both scopes. */
+export const overlap = (one: Scope, other: Scope): boolean =>
+  patternsOf(one).some((pattern) => hasName(other, pattern)) ||
+  patternsOf(other).some((pattern) => hasName(one, pattern));
+
+/** A scope as messages, metrics and replies show it. */
+export const shownScope = (scope: Scope): string => (scope === ALL_TOPICS ? "*" : scope);

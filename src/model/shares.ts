@@ -1,0 +1,177 @@
+// Divides the tables and budgets that all tokens use among their scopes. Any scope may fill a table up to its limit. Beyond the
+// limit, each scope may still grow up to its reserve, which no other can take. Only a node that admits a request asks: what a
+// leader has accepted, every node applies.
+
+import { ALL_TOPICS, covers, hasName, overlap, type Scope, shownScope } from "./scopes.ts";
+
+/** The reserves of all scopes together are this part of a limit, on top of it. */
+export const RESERVED_PART = 1 / 4;
+/** With fewer scopes, a reserve gets no larger. */
+const RESERVES_MIN = 4;
+/** Names and scopes whose owner is remembered: more than there are topics and namespaces. */
+const OWNERS_KEPT = 50_000;
+
+/** A table or a budget that all tokens use. */
+export interface SharedTable {
+  /** Its name in refusals and metrics, such as `members` or `request_bytes`. */
+  readonly name: string;
+  readonly max: number;
+  /** The setting that changes `max`, if there is one. */
+  readonly setting?: string;
+  /** The amount in use. It must take constant time. What `parts` leaves out, such as unapplied entries, counts for whoever asks. */
+  total(): number;
+  /** The amounts in use, each with a scope. Read only when the table is nearly full, and for metrics. */
+  parts(): Iterable<readonly [scope: Scope, amount: number]>;
+}
+
+/** The scopes of a node's tokens, and the limits that they share. */
+export class Shares {
+  /** Those that overlap the fewest others come first, so that a token for the topics of two teams does not join their shares. */
+  #scopes: readonly Scope[] = [ALL_TOPICS];
+  readonly #owners = new Map<string, Scope>();
+  readonly #limits = new Map<string, SharedLimit>();
+
+  constructor(scopes: readonly Scope[] = []) {
+    this.configure(scopes);
+  }
+
+  /** Sets the scopes of the configured tokens. */
+  configure(given: readonly Scope[]): void {
+    const scopes = [...new Set(given)].filter((scope) => scope !== ALL_TOPICS).sort();
+    const ranked = scopes.map((scope) => ({
+      scope,
+      overlaps: scopes.filter((other) => overlap(scope, other)).length,
+      wider: scopes.filter((other) => covers(other, scope)).length,
+    }));
+    ranked.sort((one, other) => one.overlaps - other.overlaps || other.wider - one.wider);
+    this.#scopes = [...ranked.map(({ scope }) => scope), ALL_TOPICS];
+    this.#owners.clear();
+  }
+
+  /** The scopes that have a reserve. `ALL_TOPICS` is always one: it owns what no other has. */
+  get scopes(): readonly Scope[] {
+    return this.#scopes;
+  }
+
+  /** The configured scope for which a scope counts: itself, or one that covers it. So signed tokens get no reserves of their own. */
+  ownerOf(scope: Scope): Scope {
+    return this.#owner(`=${scope}`, (scopes) =>
+      scopes.includes(scope) ? scope : scopes.find((one) => covers(one, scope)),
+    );
+  }
+
+  /** The configured scope for which the contents of a topic or a namespace count, whichever token has written them. */
+  ownerOfName(name: string): Scope {
+    return this.#owner(`/${name}`, (scopes) => scopes.find((one) => hasName(one, name)));
+  }
+
+  #owner(key: string, find: (scopes: readonly Scope[]) => Scope | undefined): Scope {
+    if (this.#scopes.length === 1) return ALL_TOPICS;
+    const known = this.#owners.get(key);
+    if (known !== undefined) return known;
+    if (this.#owners.size >= OWNERS_KEPT) this.#owners.clear();
+    const owner = find(this.#scopes) ?? ALL_TOPICS;
+    this.#owners.set(key, owner);
+    return owner;
+  }
+
+  /** The reserve of each scope beyond a limit; 0 if no token has a scope. */
+  reserveOf(max: number): number {
+    const { length } = this.#scopes;
+    return length === 1 ? 0 : Math.ceil((max * RESERVED_PART) / Math.max(length, RESERVES_MIN));
+  }
+
+  /** Gives a table shares. It replaces an earlier table of its name, as after a re-sync. */
+  limit(table: SharedTable): SharedLimit {
+    const limit = new SharedLimit(this, table);
+    this.#limits.set(table.name, limit);
+    return limit;
+  }
+
+  limits(): Iterable<SharedLimit> {
+    return this.#limits.values();
+  }
+}
+
+/** Decides how much of one table a scope may take. */
+export class SharedLimit {
+  readonly table: SharedTable;
+  /** Number of `refused` calls, by owner. */
+  readonly refusals = new Tally();
+  readonly #shares: Shares;
+
+  constructor(shares: Shares, table: SharedTable) {
+    this.#shares = shares;
+    this.table = table;
+  }
+
+  get reserve(): number {
+    return this.#shares.reserveOf(this.table.max);
+  }
+
+  /** Whether a scope may take `amount` more. Takes constant time below the limit. */
+  fits(scope: Scope, amount = 1): boolean {
+    return this.table.total() + amount <= this.table.max || amount <= this.room(scope);
+  }
+
+  /** How much more a scope may take. */
+  room(scope: Scope): number {
+    const { reserve, table } = this;
+    const total = table.total();
+    const free = table.max - total;
+    if (free >= reserve || reserve === 0) return free;
+    const owner = this.#shares.ownerOf(scope);
+    let own = total;
+    for (const [other, amount] of this.usage()) if (other !== owner) own -= amount;
+    // The second bound holds the memory when a reload has replaced scopes whose reserves are in use.
+    return Math.max(free, Math.min(reserve - own, free + reserve * this.#shares.scopes.length));
+  }
+
+  /** The amounts in use, by owner. */
+  usage(): ReadonlyMap<Scope, number> {
+    const usage = new Map<Scope, number>();
+    for (const [scope, amount] of this.table.parts()) {
+      const owner = this.#shares.ownerOf(scope);
+      usage.set(owner, (usage.get(owner) ?? 0) + amount);
+    }
+    return usage;
+  }
+
+  /** The owner that has most. A table that evicts takes from it. */
+  heaviest(): Scope {
+    let [heaviest, most] = [ALL_TOPICS, 0];
+    if (this.reserve === 0) return heaviest;
+    for (const [owner, amount] of this.usage())
+      if (amount > most) [heaviest, most] = [owner, amount];
+    return heaviest;
+  }
+
+  /** Counts a refusal. Returns the fields that name its cause, and a sentence to append to its message, which may be empty. */
+  refused(scope: Scope) {
+    const { name: limit, max, setting } = this.table;
+    const owner = this.#shares.ownerOf(scope);
+    const shown = shownScope(owner);
+    this.refusals.add(owner, 1);
+    const { reserve } = this;
+    return {
+      fields: { limit, max, scope: shown, ...(setting !== undefined && { setting }) },
+      sentence: reserve === 0 ? "" : `. The scope ${shown} has also used its reserve of ${reserve}`,
+    };
+  }
+}
+
+/** Amounts by scope, for a table that counts as things come and go. */
+export class Tally {
+  #total = 0;
+  readonly #amounts = new Map<Scope, number>();
+
+  add(scope: Scope, amount: number): void {
+    const sum = (this.#amounts.get(scope) ?? 0) + amount;
+    if (sum === 0) this.#amounts.delete(scope);
+    else this.#amounts.set(scope, sum);
+    this.#total += amount;
+  }
+
+  readonly total = (): number => this.#total;
+  readonly parts = (): Iterable<readonly [Scope, number]> => this.#amounts;
+}

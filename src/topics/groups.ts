@@ -10,6 +10,7 @@ import { Moment } from "../lib/moment.ts";
 import { OrderedAddresses } from "../lib/ordered-addresses.ts";
 import { SlotArena } from "../lib/slot-arena.ts";
 import { type GroupNote, NO_NOTE } from "../model/group-commands.ts";
+import { GroupIndex } from "./group-index.ts";
 import { GroupNotes } from "./group-notes.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
@@ -42,8 +43,9 @@ export class GroupTable {
   readonly #tuning: TopicsTuning;
   readonly #arena: SlotArena;
   readonly #topics = new Map<number, OrderedAddresses>();
-  /** Bytes of memory used by the topics' sorted lists of consumer groups. */
+  /** Bytes of memory used by the topics' sorted lists of consumer groups, and by the index. */
   readonly #order = { bytes: 0 };
+  readonly #index: GroupIndex;
   /** Consumer groups of deleted topics, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<number>[] = [];
   /** State-hash scans in progress. Each must see the consumer groups as they were when it began. */
@@ -56,6 +58,7 @@ export class GroupTable {
     this.#tuning = tuning;
     const { groupPageBytes } = tuning;
     this.#arena = new SlotArena({ pageBytes: groupPageBytes, sharedSlotBytesMax: groupPageBytes });
+    this.#index = new GroupIndex(tuning.groupBlockAddressesMax, this.#order);
   }
 
   /** Number of consumer groups, counted once per partition. */
@@ -123,6 +126,7 @@ export class GroupTable {
     const { bytes, view, at } = this.#arena;
     if (known < 0) {
       topic.insert(address);
+      this.#index.add(group, topicId);
       this.#size += 1;
       view.setUint32(at, topicId, true);
       view.setUint16(at + 4, group.length, true);
@@ -155,7 +159,7 @@ export class GroupTable {
     if (this.#walks.size > 0) this.#notifyScans(topicId, partition, group, address);
     this.#notes.set(topicId, partition, group, NO_NOTE);
     topic.remove(address);
-    this.#arena.release(address);
+    this.#release(address);
     this.#size -= 1;
     if (topic.size === 0) this.#topics.delete(topicId);
     this.sweep(this.#tuning.groupsSweptPerChange);
@@ -185,8 +189,14 @@ export class GroupTable {
       }
       const { done, value } = topic.next();
       if (done === true) this.#forgotten.shift();
-      else this.#arena.release(value);
+      else this.#release(value);
     }
+  }
+
+  #release(address: number): void {
+    const { name } = this.#slot(address);
+    this.#index.remove(name, this.#arena.view.getUint32(this.#arena.at, true));
+    this.#arena.release(address);
   }
 
   /** Moves a consumer group's slot out of a memory page that is mostly empty, so that the page can be freed. */
@@ -226,6 +236,14 @@ export class GroupTable {
     for (const slot of topic === undefined ? [] : this.#slotsFrom(topic, group, 0)) {
       if (Buffer.compare(slot.name, group) !== 0) return;
       yield slot;
+    }
+  }
+
+  /** Iterates over the ids of the topics in which a consumer group exists, in ascending order. */
+  *topicsOf(group: Uint8Array): Iterable<number> {
+    for (const topicId of this.#index.candidates(group)) {
+      const [slot] = this.named(topicId, group);
+      if (slot !== undefined) yield topicId;
     }
   }
 

@@ -53,6 +53,10 @@ test("contains the same as a map", () => {
         const [topicId, partition, group = ""] = key.split("/");
         expect(table.get(Number(topicId), Number(partition), encodeText(group))).toBe(committed);
       }
+      for (const group of ["a", "b", "ab", "bab"])
+        expect([...table.topicsOf(encodeText(group))]).toEqual(
+          [1, 2, 3].filter((id) => [0, 1, 2, 3].some((at) => twin.has(`${id}/${at}/${group}`))),
+        );
       expect(table.get(1, 9, encodeText("a"))).toBe(-1);
     }),
     { numRuns: 100 },

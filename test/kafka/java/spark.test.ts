@@ -115,7 +115,8 @@ describe.if(hasJava() && isLongRun)("Spark", () => {
     for (const node of cluster.nodes) node.start();
     await cluster.ready();
     await createTopic((await cluster.leader()).url, "orders", 2);
-    const options = Object.entries(optionsOf(addresses.join())).map((pair) => pair.join("="));
+    const given = { ...optionsOf(addresses.join()), ...propertiesOf("spark-stream") };
+    const options = Object.entries(given).map((pair) => pair.join("="));
     await using spark = await startSpark(path, "stream", ...options);
     const values = () => (resultsIn(path).flat() as { value: string }[]).map(({ value }) => value);
     let fed = 0;

@@ -14,7 +14,7 @@ import { ALONE } from "../../../src/replica/mod.ts";
 import { Serving } from "../../../src/serving/serving.ts";
 import { program } from "../process/node.ts";
 import type { SimDisk } from "./disk.ts";
-import { SimNode, simDisk, TestClock } from "./node.ts";
+import { SimNode, type SimNodeOptions, simDisk, TestClock } from "./node.ts";
 
 /** A node on a simulated disk that serves HTTP. Tests can replace methods of its broker or stall its disk. */
 export interface HttpNode extends AsyncDisposable {
@@ -48,6 +48,7 @@ export async function startHttpNode(
   settings: Readonly<Record<string, string>> = {},
   logger: Logger = silentLogger,
   findListener: ConstructorParameters<typeof HttpServer>[1]["findListener"] = Listener.find,
+  { disk = simDisk(), ...options }: SimNodeOptions & { readonly disk?: SimDisk } = {},
 ): Promise<HttpNode> {
   // With `RF_HTTP_THREADS` in its environment, a test run covers nodes with HTTP threads.
   const { RF_HTTP_THREADS = "0" } = process.env;
@@ -78,7 +79,6 @@ export async function startHttpNode(
     haMetricsText: () => haMetrics.text(),
     findListener,
   });
-  const disk = simDisk();
   const clock = { wallMs: Date.now, monotonicMs: () => performance.now() };
   const run = (step: "turn" | "tick") => (): void => {
     node.replica[step]();
@@ -87,12 +87,14 @@ export async function startHttpNode(
   const node = new SimNode(
     disk,
     {
+      ...options,
       limits: LOG_LIMITS,
       rocket: config.rocket,
       brokerLimits: {
         topicsMax: limits.TOPICS_MAX,
         partitionsMax: limits.PARTITIONS_MAX,
         shares: serving.shares,
+        ...options.brokerLimits,
       },
       sink: serving.completions,
       requestTurn: () => setImmediate(run("turn")),

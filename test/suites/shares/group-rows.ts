@@ -1,0 +1,3 @@
+import type { Row } from "./scene.ts";
+
+export const GROUP_ROWS: readonly Row[] = [];

@@ -1,0 +1,3 @@
+import type { Row } from "./scene.ts";
+
+export const LISTENER_ROWS: readonly Row[] = [];

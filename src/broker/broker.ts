@@ -10,6 +10,7 @@ import type { KafkaAddress } from "../model/cluster.ts";
 import type { Refusal } from "../model/errors.ts";
 import type { KvWrite } from "../model/kv.ts";
 import type { EncodedBatch, ProduceRequest } from "../model/produce.ts";
+import { Shares } from "../model/shares.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
 import type { MemberView } from "../model/vitals.ts";
 import { type Members, type Replica, topicRecordsKey } from "../replica/mod.ts";
@@ -100,6 +101,7 @@ export class Broker {
     overrides?: Partial<BrokerTuning>,
   ) {
     const tuning = { ...BROKER_TUNING, ...overrides };
+    const { shares = new Shares() } = limits;
     this.replica = replica;
     this.tuning = tuning;
     this.backups = new Backups(replica, tuning);
@@ -114,7 +116,7 @@ export class Broker {
     this.#keyValues = new KeyValues(replica, limits, tuning);
     this.#keyReads = new KeyReads(replica, this.#keyValues, tuning);
     this.#keyChanges = new KeyChanges(replica, tuning);
-    const groups = groupServicesOf(replica, limits, tuning, (id, at) => this.partition(id, at));
+    const groups = groupServicesOf(replica, limits, shares, tuning, this.partition.bind(this));
     const { commits: groupCommits, members } = groups;
     this.groupRounds = groups.rounds;
     this.groupMembers = members;
@@ -137,8 +139,8 @@ export class Broker {
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];
     const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
-    this.kafkaTransactions = new KafkaTransactions(parts, tuning);
-    this.transactionViews = new TransactionViews(replica.state, tuning);
+    this.kafkaTransactions = new KafkaTransactions({ ...parts, shares }, tuning);
+    this.transactionViews = new TransactionViews(replica.state, shares, tuning);
     this.#encoded = new EncodedProducer(parts, this.kafkaTransactions.logged, tuning);
     const relay = new Relay(replica);
     this.relay = relay;

@@ -5,6 +5,7 @@ import { fail } from "../lib/result.ts";
 import { refuse } from "../model/errors.ts";
 import { NO_SETTINGS } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
+import type { FoundGroup } from "./groups/group-finder.ts";
 import type { KafkaTransactionApi } from "./kafka/kafka-transactions.ts";
 
 const REFUSAL = refuse("not_ready", "The node waits for its peers");
@@ -86,6 +87,7 @@ export const WAITING_BROKER = {
     size: 0,
   },
   kafkaGroups: {
+    find: (name: string, scope: string): FoundGroup => ({ id: name, name, scope, isCovered: true }),
     join: uncoordinated,
     beat: uncoordinated,
     readError: () => NOT_COORDINATOR,
@@ -102,6 +104,7 @@ export const WAITING_BROKER = {
     counts: () => ({ groups: 0, members: 0, consumers: 0, bytes: 0, rebalances: 0 }),
   },
   kafkaTransactions: {
+    keyOf: (name: string): string => name,
     init: uncoordinated,
     open: uncoordinated,
     admit: refusal,
@@ -111,7 +114,14 @@ export const WAITING_BROKER = {
     end: uncoordinated,
     unstable: () => () => false,
   },
-  transactionViews: { get: nothing, open: none, recent: none, producers: none, holding: nothing },
+  transactionViews: {
+    get: nothing,
+    maySee: () => false,
+    open: none,
+    recent: none,
+    producers: none,
+    holding: nothing,
+  },
   queues: {
     set: refused,
     delete: refused,

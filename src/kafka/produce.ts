@@ -320,11 +320,14 @@ class Produce {
     const { broker } = this.#call;
     const topicId = header?.isTransactional ? broker.topic(part.topic)?.id : undefined;
     if (header !== undefined && topicId !== undefined && this.#transactionalId !== null)
-      broker.kafkaTransactions.noteRefused(this.#transactionalId, {
-        ...header,
-        topicId,
-        partition: part.index,
-      });
+      broker.kafkaTransactions.noteRefused(
+        broker.kafkaTransactions.keyOf(this.#transactionalId, this.#call.grant),
+        {
+          ...header,
+          topicId,
+          partition: part.index,
+        },
+      );
     if (RETRIED.has(code) && header?.producerId !== -1) this.#call.hangUp();
   }
 

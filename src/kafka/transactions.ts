@@ -37,10 +37,18 @@ export const errorOf = (outcome: Outcome<unknown>, knowsFenced = false): number 
 
 /** The sender of a request, as the coordinator knows it. */
 export const senderOf = (
-  { grant, connectedMs }: Call,
+  { broker, grant, connectedMs }: Call,
   { id, producerId, epoch }: Named,
   isVersionTwo: boolean,
-): Transactor => ({ id, producerId, epoch, scope: grant.scopeName, connectedMs, isVersionTwo });
+): Transactor => ({
+  id: broker.kafkaTransactions.keyOf(id, grant),
+  producerId,
+  epoch,
+  scope: grant.scope,
+  scopeName: grant.scopeName,
+  connectedMs,
+  isVersionTwo,
+});
 
 /** Passes a request to the coordinator if its token may write, and waits within the deadline of writes. */
 function coordinated<T>(call: Call, ask: () => Promise<Outcome<T>>): Promise<Outcome<T>> {
@@ -163,7 +171,7 @@ export const TXN_OFFSET_COMMIT = api({
       coordinated(call, () =>
         call.broker.kafkaTransactions.addPositions(
           senderOf(call, request, call.version >= 5),
-          callerOf(request),
+          callerOf(call, request, request.topics),
           parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES })),
         ),
       ),

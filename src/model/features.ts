@@ -46,6 +46,8 @@ export const FEATURE = {
   leaderEpochs: 4,
   /** Feature: the name of a group of Kafka can be empty, or have more than 255 characters. */
   wideGroupNames: 4,
+  /** Feature: a transactional id stores the exact scope of its token, and scopes that do not overlap can use the same id. */
+  scopedIds: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

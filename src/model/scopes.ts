@@ -1,6 +1,9 @@
 // The topics of a token as one string, so that scopes can be compared, stored and shown: patterns like `orders` and `payments.*`,
 // sorted and joined by `+`. Tokens for the same topics have the same string.
 
+import { encodeText } from "../lib/bytes.ts";
+import { crc32, hash32 } from "../lib/checksum.ts";
+
 /** A set of topics and namespaces. */
 export type Scope = string;
 
@@ -38,3 +41,26 @@ export const overlap = (one: Scope, other: Scope): boolean =>
 
 /** A scope as messages, metrics and replies show it. */
 export const shownScope = (scope: Scope): string => (scope === ALL_TOPICS ? "*" : scope);
+
+/** A longer scope is stored as a digest, which keeps keys short. */
+const STORED_CHARS_MAX = 300;
+/** No pattern has `@` or `:`, so the last mark in a full name begins its scope. */
+const MARK = "@scope:";
+
+/** A scope as the log stores it. `Shares.restored` is the reverse. */
+export function storedScope(scope: Scope): string {
+  if (scope.length <= STORED_CHARS_MAX) return scope;
+  const bytes = encodeText(scope);
+  return `#${crc32(bytes).toString(36)}.${hash32(bytes).toString(36)}`;
+}
+
+/** The name of a scope's Kafka group or transactional id among those of all scopes. */
+export const fullName = (name: string, scope: Scope): string =>
+  scope === ALL_TOPICS ? name : `${name}${MARK}${storedScope(scope)}`;
+
+/** The reverse of `fullName`, with the scope as it is stored. */
+export function partsOfName(full: string): { readonly name: string; readonly stored: string } {
+  const at = full.lastIndexOf(MARK);
+  const stored = at < 0 ? ALL_TOPICS : full.slice(at + MARK.length);
+  return { name: stored === ALL_TOPICS ? full : full.slice(0, at), stored };
+}

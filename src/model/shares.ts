@@ -2,7 +2,15 @@
 // limit, each scope may still grow up to its reserve, which no other can take. Only a node that admits a request asks: what a
 // leader has accepted, every node applies.
 
-import { ALL_TOPICS, covers, hasName, overlap, type Scope, shownScope } from "./scopes.ts";
+import {
+  ALL_TOPICS,
+  covers,
+  hasName,
+  overlap,
+  type Scope,
+  shownScope,
+  storedScope,
+} from "./scopes.ts";
 
 /** The reserves of all scopes together are this part of a limit, on top of it. */
 export const RESERVED_PART = 1 / 4;
@@ -65,6 +73,14 @@ export class Shares {
     return this.#owner(`/${name}`, (scopes) => scopes.find((one) => hasName(one, name)));
   }
 
+  /** The reverse of `storedScope`. The digest of a scope that is not configured stays, and has no topics. */
+  restored(stored: string): Scope {
+    if (!stored.startsWith("#")) return stored;
+    return (
+      this.#owner(stored, (scopes) => scopes.find((one) => storedScope(one) === stored)) || stored
+    );
+  }
+
   #owner(key: string, find: (scopes: readonly Scope[]) => Scope | undefined): Scope {
     if (this.#scopes.length === 1) return ALL_TOPICS;
     const known = this.#owners.get(key);
@@ -109,22 +125,55 @@ export class SharedLimit {
     return this.#shares.reserveOf(this.table.max);
   }
 
-  /** Whether a scope may take `amount` more. Takes constant time below the limit. */
-  fits(scope: Scope, amount = 1): boolean {
-    return this.table.total() + amount <= this.table.max || amount <= this.room(scope);
+  /**
+   * Whether a scope may take `amount` more. Takes constant time below the limit.
+   * @param keptFree What must stay free below the limit, unless the scope takes from its reserve.
+   */
+  fits(scope: Scope, amount = 1, keptFree = 0): boolean {
+    return amount + keptFree <= this.#free || amount <= this.#reserveLeft(scope);
+  }
+
+  /** Like `fits`, and counts a refusal. For Kafka's errors, which have no message. */
+  admits(scope: Scope, amount = 1): boolean {
+    const fits = this.fits(scope, amount);
+    if (!fits) this.refused(scope);
+    return fits;
+  }
+
+  /** Returns an `admits` for the items of one request, which remembers what they have taken. Use it in the same turn. */
+  taker(): (scope: Scope, amount: number, keptFree?: number) => boolean {
+    const reserves = new Map<Scope, number>();
+    let taken = 0;
+    return (scope, amount, keptFree = 0) => {
+      let fits = taken + amount + keptFree <= this.#free;
+      if (!fits) {
+        if (!reserves.has(scope)) reserves.set(scope, this.#reserveLeft(scope));
+        fits = taken + amount <= (reserves.get(scope) ?? 0);
+      }
+      if (fits) taken += amount;
+      else this.refused(scope);
+      return fits;
+    };
   }
 
   /** How much more a scope may take. */
   room(scope: Scope): number {
-    const { reserve, table } = this;
-    const total = table.total();
-    const free = table.max - total;
-    if (free >= reserve || reserve === 0) return free;
+    const free = this.#free;
+    return free >= this.reserve ? free : Math.max(free, this.#reserveLeft(scope));
+  }
+
+  get #free(): number {
+    return this.table.max - this.table.total();
+  }
+
+  #reserveLeft(scope: Scope): number {
+    const { reserve } = this;
+    if (reserve === 0) return Number.NEGATIVE_INFINITY;
     const owner = this.#shares.ownerOf(scope);
-    let own = total;
+    let own = this.table.total();
     for (const [other, amount] of this.usage()) if (other !== owner) own -= amount;
     // The second bound holds the memory when a reload has replaced scopes whose reserves are in use.
-    return Math.max(free, Math.min(reserve - own, free + reserve * this.#shares.scopes.length));
+    return Math.min(reserve - own, this.#free + reserve * this.#shares.scopes.length);
   }
 
   /** The amounts in use, by owner. */
@@ -144,6 +193,15 @@ export class SharedLimit {
     for (const [owner, amount] of this.usage())
       if (amount > most) [heaviest, most] = [owner, amount];
     return heaviest;
+  }
+
+  /** The items to evict from a table that counts items: the first ones of the scope that has most, until the rest fits. */
+  surplus<Item>(items: IteratorObject<Item>, scopeOf: (item: Item) => Scope): readonly Item[] {
+    const count = this.table.total() - this.table.max;
+    if (count <= 0) return [];
+    const heaviest = this.heaviest();
+    const ofHeaviest = items.filter((item) => this.#shares.ownerOf(scopeOf(item)) === heaviest);
+    return ofHeaviest.take(count).toArray();
   }
 
   /** Counts a refusal. Returns the fields that name its cause, and a sentence to append to its message, which may be empty. */

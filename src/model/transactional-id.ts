@@ -1,6 +1,6 @@
 // The keyed value of a transactional id of Kafka: which producer holds the id, and how its last transaction stands.
 //
-//   key:   the id as UTF-8
+//   key:   the id, or its full name (`scopes.ts`), as UTF-8
 //   value: time u64 | producer id u64 | replaced producer id + 1 u64 | timeout u32 | epoch u16 | replaced epoch u16 |
 //          phase u8 | flags u8 | more | scope as UTF-8
 //   more:  only with flag 1, from `FEATURE.loggedTransactions` on:
@@ -8,6 +8,7 @@
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
+import { ALL_TOPICS, type Scope, storedScope } from "./scopes.ts";
 
 /** The positions in this list are part of the file format. `none`: the epoch has had no transaction. */
 const PHASES = ["none", "open", "committed", "aborted"] as const;
@@ -33,7 +34,10 @@ export interface IdState extends ProducerEpoch {
   readonly phase: (typeof PHASES)[number];
   /** The run that asked for this epoch, and may repeat that request. Its producer id is -1 if there is none. */
   readonly replaced: ProducerEpoch;
-  /** The topics of the token that took the id; empty for all topics. */
+  /**
+   * The scope of the token that took the id, as `scopeTextOf` gives it. Below `FEATURE.scopedIds`, and in ids from then, it is
+   * the `Grant.scopeName`, which does not tell a prefix from a name.
+   */
   readonly scope: string;
   /** The number of the open transaction; 0 if there is none, or if it waits in the leader's memory. */
   readonly transaction: number;
@@ -41,6 +45,16 @@ export interface IdState extends ProducerEpoch {
   readonly committed: ProducerEpoch;
   /** Whether the epoch's batches have no gaps. A transaction that was lost with a leader's memory leaves one. */
   readonly isStrict: boolean;
+}
+
+/** The text in `IdState.scope` of a scope. */
+export const scopeTextOf = (scope: Scope): string =>
+  scope === ALL_TOPICS ? "" : `@${storedScope(scope)}`;
+
+/** The stored scope that the text in `IdState.scope` stands for. An old text counts as a prefix, and an old digest has no topics. */
+export function storedScopeIn(text: string): string {
+  if (text === "" || text.startsWith("@")) return text.slice(1);
+  return text.startsWith("+") ? `#${text.slice(1)}` : `${text}*`;
 }
 
 /** Where the state of an id is stored. */
@@ -73,6 +87,12 @@ export function encodeIdState(state: IdState, hasMore: boolean): Uint8Array {
 /** The time in the value of an id. */
 export const idTimeOf = (value: Uint8Array): number => getU64(viewOf(value), 0);
 
+/** The `IdState.scope` in the value of an id. */
+export function idScopeOf(value: Uint8Array): string {
+  const at = ((value[33] ?? 0) & HAS_MORE) === 0 ? MORE_AT : MORE_AT + MORE_BYTES;
+  return at === value.length ? "" : decodeText(value.subarray(at));
+}
+
 /** Decodes the value of an id. */
 export function decodeIdState(value: Uint8Array): IdState {
   const view = viewOf(value);
@@ -87,7 +107,7 @@ export function decodeIdState(value: Uint8Array): IdState {
     timeoutMs: view.getUint32(24, true),
     replaced: { producerId: getU64(view, 16) - 1, epoch: view.getUint16(30, true) },
     phase,
-    scope: decodeText(value.subarray(hasMore ? MORE_AT + MORE_BYTES : MORE_AT)),
+    scope: idScopeOf(value),
     transaction: hasMore ? getU64(view, MORE_AT) : 0,
     committed: hasMore
       ? { producerId: getU64(view, MORE_AT + 8) - 1, epoch: view.getUint16(MORE_AT + 16, true) }

@@ -49,7 +49,7 @@ export class Grant {
     this.limiter = limiter ?? (token.rate && new RateLimiter(token.rate));
   }
 
-  /** The same text for all tokens with the same topics; empty for a token that covers all. */
+  /** How version 0.3.0 names the scope in transactional ids. Unlike `scope`, it does not tell a prefix from a name. */
   get scopeName(): string {
     return this.#keyPrefix.slice(0, -1);
   }

@@ -34,6 +34,10 @@ export class GroupNotes {
     return this.#bytes;
   }
 
+  bytesOf(topicId: number): number {
+    return this.#topics.get(topicId)?.bytes ?? 0;
+  }
+
   get(topicId: number, partition: number, group: Uint8Array): GroupNote {
     const found = this.#topics.get(topicId)?.notes.get(keyOf(partition, group));
     return found ? { ...found, metadata: Buffer.from(found.metadata, "latin1") } : NO_NOTE;

@@ -72,7 +72,7 @@ export class GroupTable {
   }
 
   /** What Kafka clients have committed beside their offsets. */
-  get notes(): Pick<GroupNotes, "get" | "bytes"> {
+  get notes(): Pick<GroupNotes, "get" | "bytes" | "bytesOf"> {
     return this.#notes;
   }
 

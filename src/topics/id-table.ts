@@ -1,5 +1,5 @@
-// The values of Kafka's transactional ids, in the order of their last changes. A stream processor may take a new id for each
-// checkpoint, so there is no object per id, and every operation takes constant time.
+// The values of Kafka's transactional ids, by scope in the order of their last changes. A stream processor may take a new id
+// for each checkpoint, so there is no object per id, and every operation takes constant time.
 //
 //   slot: key length u16 | value length u16 | row u32 | key | value
 
@@ -7,12 +7,12 @@ import { AddressTable } from "../lib/address-table.ts";
 import { type Fingerprint, hash32, PrintSum } from "../lib/checksum.ts";
 import { SlotArena } from "../lib/slot-arena.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedCommand } from "../model/keyed-commands.ts";
-import { idTimeOf } from "../model/transactional-id.ts";
+import { idScopeOf, idTimeOf } from "../model/transactional-id.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 const HEAD_BYTES = 8;
-/** The first row holds no id: it closes the ring of the others. */
-const RING = 0;
+/** The first row is never used. */
+const NO_ROW = 0;
 const OLDER = 0;
 const NEWER = 1;
 
@@ -22,6 +22,15 @@ export interface StoredId {
   readonly value: Uint8Array;
 }
 
+/** The ids that have the same `IdState.scope`. */
+export interface IdRing {
+  readonly scope: string;
+  /** The row that holds no id, and closes the ring of the others. */
+  readonly head: number;
+  size: number;
+  storedBytes: number;
+}
+
 /** A table of transactional ids. */
 export class IdTable {
   /** Bytes of all ids and values. */
@@ -29,11 +38,12 @@ export class IdTable {
   readonly #arena: SlotArena;
   readonly #rows = new AddressTable();
   readonly #sum = new PrintSum();
+  readonly #rings = new Map<string, IdRing>();
   /** By row: the address of its slot, and its older and newer neighbour. Free rows are linked by `NEWER`. */
   #addresses = new Float64Array(4);
   #links = new Int32Array(8);
   #used = 1;
-  #free = RING;
+  #free = NO_ROW;
   /** State files are sorted by key, so loading them leaves the rows out of order. */
   #newestMs = 0;
   #isOrdered = true;
@@ -56,11 +66,15 @@ export class IdTable {
     return row < 0 ? undefined : this.#at(row).value;
   }
 
-  /** The ids from the oldest on, or from the newest. The table must not change meanwhile. */
-  *all(order: "oldest" | "newest"): Generator<StoredId> {
+  rings(): MapIterator<Readonly<IdRing>> {
+    return this.#rings.values();
+  }
+
+  /** The ids of a ring from the oldest on, or from the newest. The table must not change meanwhile. */
+  *all({ head }: IdRing, order: "oldest" | "newest"): Generator<StoredId> {
     if (!this.#isOrdered) this.#order();
     const step = order === "oldest" ? NEWER : OLDER;
-    for (let row = this.#link(RING, step); row !== RING; row = this.#link(row, step))
+    for (let row = this.#link(head, step); row !== head; row = this.#link(row, step))
       yield this.#at(row);
   }
 
@@ -88,9 +102,8 @@ export class IdTable {
     const row = this.#allocate();
     this.#store(row, id);
     this.#rows.insert(hash32(id.key), row);
-    this.#append(row);
+    this.#append(this.#count(id, 1), row);
     this.#sum.add(this.#print(id));
-    this.storedBytes += id.key.length + id.value.length;
     const timeMs = idTimeOf(id.value);
     if (timeMs < this.#newestMs) this.#isOrdered = false;
     else this.#newestMs = timeMs;
@@ -99,10 +112,32 @@ export class IdTable {
   #remove(row: number): void {
     const id = this.#at(row);
     this.#sum.subtract(this.#print(id));
-    this.storedBytes -= id.key.length + id.value.length;
+    const ring = this.#count(id, -1);
     this.#rows.remove(hash32(id.key), row);
     this.#arena.release(this.#addresses[row] ?? 0);
     this.#join(this.#link(row, OLDER), this.#link(row, NEWER));
+    this.#release(row);
+    if (ring.size > 0) return;
+    this.#rings.delete(ring.scope);
+    this.#release(ring.head);
+  }
+
+  /** Counts an id that comes or goes, and returns its ring. */
+  #count({ key, value }: StoredId, sign: 1 | -1): IdRing {
+    const scope = idScopeOf(value);
+    let ring = this.#rings.get(scope);
+    if (ring === undefined) {
+      ring = { scope, head: this.#allocate(), size: 0, storedBytes: 0 };
+      this.#join(ring.head, ring.head);
+      this.#rings.set(scope, ring);
+    }
+    ring.size += sign;
+    ring.storedBytes += sign * (key.length + value.length);
+    this.storedBytes += sign * (key.length + value.length);
+    return ring;
+  }
+
+  #release(row: number): void {
     this.#links[2 * row + NEWER] = this.#free;
     this.#free = row;
   }
@@ -137,7 +172,7 @@ export class IdTable {
 
   #allocate(): number {
     const free = this.#free;
-    if (free !== RING) {
+    if (free !== NO_ROW) {
       this.#free = this.#link(free, NEWER);
       return free;
     }
@@ -153,16 +188,19 @@ export class IdTable {
     const rowCount = this.#used;
     // Times before this one count as equal, so that the numbers stay exact. With a million rows it lies 100 days back.
     const firstMs = this.#newestMs - Math.floor(Number.MAX_SAFE_INTEGER / rowCount) + 1;
-    const keys = new Float64Array(this.size);
-    for (let i = 0, row = this.#link(RING, NEWER); row !== RING; row = this.#link(row, NEWER))
-      keys[i++] = Math.max(0, idTimeOf(this.#at(row).value) - firstMs) * rowCount + row;
-    this.#join(RING, RING);
-    for (const key of keys.sort()) this.#append(key % rowCount);
+    for (const ring of this.#rings.values()) {
+      const { head } = ring;
+      const keys = new Float64Array(ring.size);
+      for (let i = 0, row = this.#link(head, NEWER); row !== head; row = this.#link(row, NEWER))
+        keys[i++] = Math.max(0, idTimeOf(this.#at(row).value) - firstMs) * rowCount + row;
+      this.#join(head, head);
+      for (const key of keys.sort()) this.#append(ring, key % rowCount);
+    }
     this.#isOrdered = true;
   }
 
   #link(row: number, direction: number): number {
-    return this.#links[2 * row + direction] ?? RING;
+    return this.#links[2 * row + direction] ?? NO_ROW;
   }
 
   #join(older: number, newer: number): void {
@@ -170,9 +208,9 @@ export class IdTable {
     this.#links[2 * newer + OLDER] = older;
   }
 
-  #append(row: number): void {
-    this.#join(this.#link(RING, OLDER), row);
-    this.#join(row, RING);
+  #append({ head }: IdRing, row: number): void {
+    this.#join(this.#link(head, OLDER), row);
+    this.#join(row, head);
   }
 
   #print({ key, value }: StoredId): Fingerprint {

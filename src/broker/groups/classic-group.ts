@@ -25,6 +25,7 @@ import type {
   SyncRequest,
 } from "./classic-protocol.ts";
 import type { GroupImage, LoadedGroup } from "./group-store.ts";
+import type { Account } from "./group-totals.ts";
 
 /** The limits of Kafka groups. */
 export type ClassicTuning = Pick<
@@ -38,16 +39,6 @@ export type ClassicTuning = Pick<
   | "emptyGroupsMax"
   | "emptyGroupsPerScan"
 >;
-
-/** What all groups hold and have done together. Each group adds its share. */
-export interface Totals {
-  /** Members, and ids that were given out and have not joined yet. */
-  members: number;
-  /** Those of them that use the consumer protocol. */
-  consumers: number;
-  bytes: number;
-  rebalances: number;
-}
 
 interface Member extends Profile {
   readonly memberId: string;
@@ -81,7 +72,7 @@ export function classicHead(generation: number, protocolType: string): Uint8Arra
 export class ClassicGroup {
   readonly type = "classic";
   readonly #tuning: ClassicTuning;
-  readonly #totals: Totals;
+  readonly #account: Account;
   readonly #changed: () => void;
   readonly #members = new Map<string, Member>();
   readonly #instances = new Map<string, Member>();
@@ -100,9 +91,9 @@ export class ClassicGroup {
   #roundEndMs = 0;
 
   /** @param changed Called whenever `image` may change. */
-  constructor(tuning: ClassicTuning, totals: Totals, changed: () => void) {
+  constructor(tuning: ClassicTuning, account: Account, changed: () => void) {
     this.#tuning = tuning;
-    this.#totals = totals;
+    this.#account = account;
     this.#changed = changed;
   }
 
@@ -170,6 +161,11 @@ export class ClassicGroup {
     return this.#topics.has(topic) || this.#topics.has(undefined);
   }
 
+  /** Whether it has a member, or has given out its id. */
+  has(identity: Identity): boolean {
+    return this.#find(identity) !== undefined || this.#promised.has(identity.memberId);
+  }
+
   members(): readonly MemberView[] {
     return Array.from(this.#members.values(), (member) => ({
       ...member,
@@ -188,11 +184,11 @@ export class ClassicGroup {
     }
     if (memberId === "" && instanceId === undefined && candidate.mustRepeat) {
       this.#promised.set(candidate.freshId, nowMs + candidate.sessionMs);
-      this.#totals.members += 1;
+      this.#account.addMembers(1);
       answer(fail("memberIdRequired"));
       return;
     }
-    if (this.#promised.delete(memberId)) this.#totals.members -= 1;
+    if (this.#promised.delete(memberId)) this.#account.addMembers(-1);
     const leaderId = this.#leaderId;
     const member = this.#seat(candidate, old, nowMs);
     if (old !== undefined && this.#goesOn(old, member)) {
@@ -226,12 +222,12 @@ export class ClassicGroup {
       others.every((other) => supports(other, name));
     if (!protocols.some(isShared) || (others.length > 0 && protocolType !== this.#protocolType))
       return "inconsistentGroupProtocol";
-    const { groupMembersMax, memberBytesMax, membersBytesMax } = this.#tuning;
+    const { groupMembersMax, memberBytesMax } = this.#tuning;
     if (candidate.bytes > memberBytesMax) return "messageTooLarge";
     const isFull = !hasRoom || this.#members.size + this.#promised.size >= groupMembersMax;
     if (isFull && old === undefined && !isPromised) return "groupMaxSizeReached";
-    const bytes = this.#totals.bytes + candidate.bytes - (old?.bytes ?? 0);
-    return bytes > membersBytesMax ? "groupMaxSizeReached" : undefined;
+    const added = candidate.bytes - (old?.bytes ?? 0);
+    return added > 0 && !this.#account.fits(added) ? "groupMaxSizeReached" : undefined;
   }
 
   /** Makes a candidate a member, in the place of its former self. */
@@ -301,16 +297,19 @@ export class ClassicGroup {
   #assign(leader: Member, { assignments }: SyncRequest, nowMs: number): void {
     const given = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     const sizes = Array.from(this.#members.keys(), (id) => given.get(id)?.length ?? 0);
-    let bytes = sizes.reduce((sum, size) => sum + size, this.#totals.bytes);
-    for (const { assignment } of this.#members.values()) bytes -= assignment.length;
-    if (bytes > this.#tuning.membersBytesMax || Math.max(...sizes) > this.#tuning.memberBytesMax) {
+    let added = sizes.reduce((sum, size) => sum + size, 0);
+    for (const { assignment } of this.#members.values()) added -= assignment.length;
+    if (
+      (added > 0 && !this.#account.fits(added)) ||
+      Math.max(...sizes) > this.#tuning.memberBytesMax
+    ) {
       leader.syncing?.(fail("messageTooLarge"));
       leader.syncing = undefined;
       this.#prepare(nowMs);
       return;
     }
-    this.#totals.bytes = bytes;
-    this.#totals.rebalances += 1;
+    this.#account.addBytes(added);
+    this.#account.rebalanced();
     this.#state = "Stable";
     this.#changed();
     for (const member of this.#members.values()) {
@@ -355,7 +354,7 @@ export class ClassicGroup {
   /** Removes a member. An operator names a static member by its instance id alone. */
   leave(identity: Identity, nowMs: number): GroupError | undefined {
     if (this.#promised.delete(identity.memberId)) {
-      this.#totals.members -= 1;
+      this.#account.addMembers(-1);
       return undefined;
     }
     const member = this.#find(identity);
@@ -384,7 +383,7 @@ export class ClassicGroup {
   /** Forgets all members. @param error The answer to the requests that wait. */
   end(error: GroupError): void {
     for (const member of this.#members.values()) this.#remove(member, error);
-    this.#totals.members -= this.#promised.size;
+    this.#account.addMembers(-this.#promised.size);
     this.#promised.clear();
   }
 
@@ -408,8 +407,8 @@ export class ClassicGroup {
 
   #count({ bytes, assignment, topics }: Member, sign: 1 | -1): void {
     this.#changed();
-    this.#totals.members += sign;
-    this.#totals.bytes += sign * (bytes + assignment.length);
+    this.#account.addMembers(sign);
+    this.#account.addBytes(sign * (bytes + assignment.length));
     for (const topic of topics ?? [undefined]) {
       const subscribers = (this.#topics.get(topic) ?? 0) + sign;
       if (subscribers === 0) this.#topics.delete(topic);

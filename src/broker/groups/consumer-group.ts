@@ -10,7 +10,7 @@ import { fail, type Result, succeed } from "../../lib/result.ts";
 import { GROUP_KIND } from "../../model/group-rows.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { ASSIGNORS, type AssignorName } from "./assignors.ts";
-import { type ClassicTuning, classicHead, type Totals } from "./classic-group.ts";
+import { type ClassicTuning, classicHead } from "./classic-group.ts";
 import type { Candidate, Profile } from "./classic-member.ts";
 import type {
   Answer,
@@ -45,6 +45,7 @@ import {
 } from "./consumer-protocol.ts";
 import { ConsumerRoster, type Member } from "./consumer-roster.ts";
 import type { GroupImage, LoadedGroup, MemberImage } from "./group-store.ts";
+import type { Account } from "./group-totals.ts";
 import {
   areSame,
   byTopic,
@@ -83,7 +84,7 @@ export class ConsumerGroup {
   readonly type = "consumer";
   readonly protocolType = CONSUMER_TYPE;
   readonly #tuning: ConsumerTuning;
-  readonly #totals: Totals;
+  readonly #account: Account;
   readonly #catalog: Catalog;
   readonly #changed: () => void;
   readonly #roster: ConsumerRoster;
@@ -91,12 +92,12 @@ export class ConsumerGroup {
   #pauseEndMs = 0;
 
   /** @param changed Called whenever `image` may change. */
-  constructor(tuning: ConsumerTuning, totals: Totals, catalog: Catalog, changed: () => void) {
+  constructor(tuning: ConsumerTuning, account: Account, catalog: Catalog, changed: () => void) {
     this.#tuning = tuning;
-    this.#totals = totals;
+    this.#account = account;
     this.#catalog = catalog;
     this.#changed = changed;
-    this.#roster = new ConsumerRoster(tuning, totals, changed);
+    this.#roster = new ConsumerRoster(tuning, account, changed);
   }
 
   /** What a later leader needs to go on with the group. */
@@ -202,6 +203,10 @@ export class ConsumerGroup {
 
   reads(topic: string): boolean {
     return this.#roster.subscribers.has(topic);
+  }
+
+  has(identity: Identity): boolean {
+    return this.#roster.find(identity) !== undefined;
   }
 
   /** The members, with their assignments in the classic encoding. */
@@ -363,13 +368,13 @@ export class ConsumerGroup {
       this.#tuning.assignRoundsMax,
     );
     Object.assign(head, { targetEpoch: head.epoch, topicsSum });
-    this.#totals.rebalances += 1;
+    this.#account.rebalanced();
     this.#changed();
     for (const [i, member] of members.entries()) {
       const target = targets[i] ?? NO_PARTITIONS;
       if (areSame(target, member.holding.target)) continue;
       const isGrowing = target.size > member.holding.target.size;
-      const isOver = isGrowing && this.#totals.bytes > this.#tuning.membersBytesMax;
+      const isOver = isGrowing && !this.#account.fits(0);
       if (roster.fits(target) && !isOver) roster.hold(member, { target });
       else this.#expel(member);
     }

@@ -4,7 +4,7 @@
 // Invariant: a partition has at most one owner. A member gets it only after its owner has given it up or has been removed.
 
 import { assert } from "../../lib/assert.ts";
-import type { ClassicTuning, Totals } from "./classic-group.ts";
+import type { ClassicTuning } from "./classic-group.ts";
 import type { GroupError, Identity } from "./classic-protocol.ts";
 import {
   type Allowance,
@@ -14,6 +14,7 @@ import {
   NO_HOLDING,
   type Statement,
 } from "./consumer-member.ts";
+import type { Account } from "./group-totals.ts";
 import { areSame, NO_PARTITIONS, type PartitionSet } from "./partition-sets.ts";
 
 /** A member. The fields that can be changed are not stored. */
@@ -56,16 +57,16 @@ const heldBytes = ({ holding: { assigned, revoking, target }, holdingRow }: Memb
 /** The members of a group. */
 export class ConsumerRoster {
   readonly #tuning: ClassicTuning;
-  readonly #totals: Totals;
+  readonly #account: Account;
   readonly #changed: () => void;
   readonly #seats = new Map<string, Seat>();
   readonly #instances = new Map<string, Seat>();
   readonly #owned = new Set<number>();
   readonly #subscribers = new Map<string, number>();
 
-  constructor(tuning: ClassicTuning, totals: Totals, changed: () => void) {
+  constructor(tuning: ClassicTuning, account: Account, changed: () => void) {
     this.#tuning = tuning;
-    this.#totals = totals;
+    this.#account = account;
     this.#changed = changed;
   }
 
@@ -103,16 +104,14 @@ export class ConsumerRoster {
     old: Member | undefined,
     hasRoom: boolean,
   ): GroupError | undefined {
-    const { groupMembersMax, memberBytesMax, membersBytesMax } = this.#tuning;
+    const { groupMembersMax, memberBytesMax } = this.#tuning;
     if (old === undefined && (!hasRoom || this.size >= groupMembersMax))
       return "groupMaxSizeReached";
     const row = encodeStatement(statement);
     if (row.length > memberBytesMax) return "messageTooLarge";
     const added =
       statedBytes(row, topicsOf(statement)) - (old ? statedBytes(old.row, old.topics) : 0);
-    return added > 0 && this.#totals.bytes + added > membersBytesMax
-      ? "groupMaxSizeReached"
-      : undefined;
+    return added > 0 && !this.#account.fits(added) ? "groupMaxSizeReached" : undefined;
   }
 
   /** Adds a member, in the place of `old` and with its holding. Returns `old` if that changes nothing. */
@@ -188,9 +187,8 @@ export class ConsumerRoster {
   }
 
   #count(member: Member, sign: 1 | -1): void {
-    this.#totals.members += sign;
-    if (member.statement.classic === undefined) this.#totals.consumers += sign;
-    this.#totals.bytes += sign * statedBytes(member.row, member.topics);
+    this.#account.addMembers(sign, member.statement.classic === undefined);
+    this.#account.addBytes(sign * statedBytes(member.row, member.topics));
     for (const topic of member.topics) {
       const subscribers = (this.#subscribers.get(topic) ?? 0) + sign;
       if (subscribers === 0) this.#subscribers.delete(topic);
@@ -201,7 +199,7 @@ export class ConsumerRoster {
 
   #own(member: Member, sign: 1 | -1): void {
     this.#changed();
-    this.#totals.bytes += sign * heldBytes(member);
+    this.#account.addBytes(sign * heldBytes(member));
     for (const key of member.holding.assigned.union(member.holding.revoking)) {
       assert(this.#owned.has(key) === sign < 0, "A partition must have one owner");
       if (sign > 0) this.#owned.add(key);

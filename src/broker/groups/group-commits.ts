@@ -14,6 +14,8 @@ import {
   putGroupPositioned,
   putGroupReset,
 } from "../../model/group-commands.ts";
+import type { Scope } from "../../model/scopes.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { noteBytesOf, type TopicsState } from "../../topics/mod.ts";
 
@@ -33,18 +35,39 @@ export class GroupCommits {
   /** Called after the plain commit of a Kafka client is in the log. It may add commands, and begin another entry. */
   onCommitted: (place: GroupPartition) => void = () => undefined;
   readonly #replica: Replica;
-  readonly #groupsMax: number;
+  readonly #shares: Shares;
+  readonly #offsets: SharedLimit;
+  readonly #notes: SharedLimit;
   /** Offset commits in unapplied log entries, by topic, partition and consumer group. `weight` counts the groups that they create. */
   readonly #pending: Pending<number>;
   /** The memory of the notes in unapplied log entries. `weight` counts by how much they grow the table of notes. */
   readonly #pendingNotes: Pending<number>;
 
   /** @param groupsMax Maximum number of consumer groups in all topics together. A group counts once per partition. */
-  constructor(replica: Replica, groupsMax: number) {
+  constructor(replica: Replica, shares: Shares, groupsMax: number, notesBytesMax: number) {
     this.#replica = replica;
     this.#pending = replica.leadership.pending();
     this.#pendingNotes = replica.leadership.pending();
-    this.#groupsMax = groupsMax;
+    this.#shares = shares;
+    const { groups } = replica.state;
+    const partsBy = (amountOf: (topicId: number) => number) => () =>
+      Array.from(replica.state.topics(), ({ id }) => [this.#scopeOf(id), amountOf(id)] as const);
+    this.#offsets = shares.limit({
+      name: "groups",
+      max: groupsMax,
+      total: () => groups.size + this.#pending.weight,
+      parts: partsBy((id) => groups.sizeOf(id)),
+    });
+    this.#notes = shares.limit({
+      name: "offset_metadata_bytes",
+      max: notesBytesMax,
+      total: () => groups.notes.bytes + this.#pendingNotes.weight,
+      parts: partsBy((id) => groups.notes.bytesOf(id)),
+    });
+  }
+
+  #scopeOf(topicId: number): Scope {
+    return this.#shares.ownerOfName(this.#state.byId(topicId)?.name ?? "");
   }
 
   /** Most bytes that a command about a group's offset takes in a log entry, apart from its metadata. */
@@ -56,24 +79,23 @@ export class GroupCommits {
     return this.#replica.state;
   }
 
-  /**
-   * Returns a refusal if adding the consumer group to the given partitions would exceed the group limit; otherwise
-   * undefined. All topics share the limit. A topic may have
-   * at most as many groups as remain free under the limit, so that other topics can always add one.
-   */
+  /** Returns a refusal if adding the consumer group to the given partitions would exceed the group limit; otherwise undefined. */
   refusal(topicId: number, group: Uint8Array, partitions: readonly number[]): Refusal | undefined {
-    const added = partitions.filter(
-      (partition) =>
-        this.#present(nameOf(topicId, partition, group), topicId, partition, group) === ABSENT,
-    ).length;
-    const { groups } = this.#state;
-    const left = this.#groupsMax - groups.size - this.#pending.weight;
-    if (added === 0 || groups.sizeOf(topicId) + added <= left) return undefined;
+    const added = partitions.filter((partition) => !this.has(topicId, partition, group)).length;
+    if (added === 0) return undefined;
+    const scope = this.#scopeOf(topicId);
+    if (this.#offsets.fits(scope, added, this.#keptFree(topicId))) return undefined;
+    const { fields, sentence } = this.#offsets.refused(scope);
     return refuse(
       "limit_exceeded",
-      `Cannot create another group: the limit is ${this.#groupsMax} groups of all topics, counted per partition, and one topic may have at most as many as are still free. Delete groups that are not used any more (DELETE /broker/groups/{topic}/{group}), or let idle ones expire sooner (RF_GROUP_IDLE_MS)`,
-      { limit: "groups", max: this.#groupsMax },
+      `Cannot create another group: the limit is ${fields.max} groups of all topics, counted per partition, and one topic may have at most as many as are still free${sentence}. Delete groups that are not used any more (DELETE /broker/groups/{topic}/{group}), or let idle ones expire sooner (RF_GROUP_IDLE_MS)`,
+      fields,
     );
+  }
+
+  /** Beyond its scope's reserve, a topic may have at most as many groups as remain free, so that other topics can always add one. */
+  #keptFree(topicId: number): number {
+    return this.#state.groups.sizeOf(topicId);
   }
 
   /**
@@ -82,19 +104,15 @@ export class GroupCommits {
    */
   room(
     group: Uint8Array,
-    notesBytesMax: number,
   ): (topicId: number, partition: number, note: GroupNote) => "groups" | "notes" | undefined {
-    const { groups } = this.#state;
-    let groupsLeft = this.#groupsMax - groups.size - this.#pending.weight;
-    let bytesLeft = notesBytesMax - groups.notes.bytes - this.#pendingNotes.weight;
+    const [takeOffset, takeBytes] = [this.#offsets.taker(), this.#notes.taker()];
     return (topicId, partition, note) => {
       const isNew = !this.has(topicId, partition, group);
-      if (isNew && groups.sizeOf(topicId) >= groupsLeft) return "groups";
       const growth = this.#growthOf(topicId, partition, group, note);
-      if (growth > 0 && growth > bytesLeft) return "notes";
-      groupsLeft -= isNew ? 1 : 0;
-      bytesLeft -= growth;
-      return undefined;
+      if (!isNew && growth === 0) return undefined;
+      const scope = this.#scopeOf(topicId);
+      if (isNew && !takeOffset(scope, 1, this.#keptFree(topicId))) return "groups";
+      return growth === 0 || takeBytes(scope, growth) ? undefined : "notes";
     };
   }
 

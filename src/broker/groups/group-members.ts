@@ -8,6 +8,8 @@ import type { Refusal } from "../../model/errors.ts";
 import { refuse } from "../../model/errors.ts";
 import { GROUP_KIND, type GroupPlace } from "../../model/group-rows.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
+import { partsOfName, type Scope } from "../../model/scopes.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -17,7 +19,7 @@ import { shareOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import type { GroupStore } from "./group-store.ts";
-import type { KafkaCoordinator } from "./kafka-coordinator.ts";
+import type { KafkaCoordinator, KafkaGroup } from "./kafka-coordinator.ts";
 
 /** Who commits: a member, with the generation of the page that it has read. */
 export interface Committer {
@@ -67,7 +69,10 @@ interface Parts {
   readonly coordinator: Coordinator;
   readonly kafka: KafkaCoordinator;
   readonly store: GroupStore;
+  readonly shares: Shares;
 }
+
+const keyOf = ({ topic, member, group }: MemberName): string => `${topic} ${member} ${group}`;
 
 const reassigned = (member: string, group: string, generation: number): Refusal =>
   refuse(
@@ -84,14 +89,17 @@ export class GroupMembers {
   readonly #coordinator: Coordinator;
   readonly #store: GroupStore;
   readonly #kafka: KafkaCoordinator;
-  /** The last members that have left for good, the oldest first. */
-  readonly #gone = new Set<string>();
+  readonly #shares: Shares;
+  readonly #seats: SharedLimit;
+  /** The last members that have left for good, the oldest first, each with the scope of its topic. */
+  readonly #gone = new Map<string, Scope>();
+  readonly #bans: SharedLimit;
   #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
   /** Whether this leader has begun below the feature level of stored groups, and has not stored them since. */
   #isBehind = false;
 
   constructor(
-    { replica, commits, rounds, coordinator, kafka, store }: Parts,
+    { replica, commits, rounds, coordinator, kafka, store, shares }: Parts,
     tuning: BrokerTuning,
   ) {
     this.#coordinator = coordinator;
@@ -101,6 +109,19 @@ export class GroupMembers {
     this.#rounds = rounds;
     this.#kafka = kafka;
     this.#tuning = tuning;
+    this.#shares = shares;
+    this.#seats = shares.limit({
+      name: "members",
+      max: tuning.membersMax,
+      total: () => this.size,
+      parts: () => this.#seatsByScope(),
+    });
+    this.#bans = shares.limit({
+      name: "final_leaves",
+      max: tuning.goneMembersMax,
+      total: () => this.#gone.size,
+      parts: () => this.#gone.values().map((scope) => [scope, 1]),
+    });
     this.#noteUnstored();
     replica.leadership.onBegin(() => this.#begin());
     replica.leadership.onEnd(() => this.#drop());
@@ -108,15 +129,35 @@ export class GroupMembers {
 
   /** Number of members of all groups, of both kinds. */
   get size(): number {
-    return this.#coordinator.size + this.#kafka.totals.members;
+    return this.#coordinator.size + this.#kafka.totals.members.total();
+  }
+
+  *#seatsByScope(): Iterable<readonly [Scope, number]> {
+    yield* this.#kafka.totals.members.parts();
+    for (const { topicId, group } of this.#coordinator.groups()) {
+      const scope = this.#shares.ownerOfName(this.#nameOf(topicId));
+      yield [scope, this.#coordinator.membersOf(topicId, group).size];
+    }
+  }
+
+  /** Whether the node takes a member of a Kafka group. One that it knows already needs no room. */
+  hasRoom(scope: Scope, isKnown = false): boolean {
+    return isKnown || this.#seats.admits(scope);
+  }
+
+  #nameOf(topicId: number): string {
+    return this.#replica.state.byId(topicId)?.name ?? "";
   }
 
   hasHttpMembers(topicId: number, group: string): boolean {
     return this.#coordinator.size > 0 && this.#coordinator.membersOf(topicId, group).size > 0;
   }
 
-  #hasKafkaMembers(topicId: number, group: string): boolean {
-    return this.#kafka.group(group)?.reads(this.#replica.state.byId(topicId)?.name ?? "") === true;
+  /** The Kafka group of a plain name that reads a topic. */
+  #kafkaReader(topicId: number, name: string): KafkaGroup | undefined {
+    if (this.#kafka.size === 0) return undefined;
+    const topic = this.#nameOf(topicId);
+    return this.#kafka.namesakes(name).find(({ group }) => group.reads(topic))?.group;
   }
 
   get #nowMs(): number {
@@ -135,11 +176,12 @@ export class GroupMembers {
     const { topicId, group, member } = joining;
     if (this.#replica.state.queues.byName(topicId, group) !== undefined)
       return fail(wrongMode(group, "a work queue"));
-    if (this.#gone.size > 0 && this.#gone.has(`${member} ${group}`))
+    const topic = this.#nameOf(topicId);
+    if (this.#gone.size > 0 && this.#gone.has(keyOf({ topic, group, member })))
       return fail(
         refuse("partition_reassigned", `Member ${member} has left group ${group} for good`),
       );
-    if (this.#hasKafkaMembers(topicId, group))
+    if (this.#kafkaReader(topicId, group) !== undefined)
       return fail(
         refuse(
           "wrong_group_mode",
@@ -148,10 +190,13 @@ export class GroupMembers {
       );
     const { membersMax, groupMembersMax } = this.#tuning;
     const members = this.#coordinator.membersOf(topicId, group);
-    if (members.has(member) || (this.size < membersMax && members.size < groupMembersMax))
+    const scope = this.#shares.ownerOfName(topic);
+    const isGroupFull = members.size >= groupMembersMax;
+    if (members.has(member) || (!isGroupFull && this.#seats.fits(scope)))
       return succeed(this.#coordinator.join(joining, this.#nowMs));
-    const message = `Cannot add a member: the limits are ${groupMembersMax} in a group and ${membersMax} in all`;
-    return fail(refuse("limit_exceeded", message, { limit: "members", max: groupMembersMax }));
+    const { fields, sentence } = this.#seats.refused(scope);
+    const message = `Cannot add a member: the limits are ${groupMembersMax} in a group and ${membersMax} in all${isGroupFull ? "" : sentence}`;
+    return fail(refuse("limit_exceeded", message, { ...fields, max: groupMembersMax }));
   }
 
   /**
@@ -224,10 +269,11 @@ export class GroupMembers {
    * Removes a member, and resolves when that is committed. False: there was none.
    * @param isFinal A request of it that is still on its way must not join it again.
    */
-  leave({ topic, group, member }: MemberName, isFinal = false): Promise<Result<boolean, Refusal>> {
-    if (isFinal) this.#gone.add(`${member} ${group}`);
-    const [oldest = ""] = this.#gone;
-    if (this.#gone.size > this.#tuning.goneMembersMax) this.#gone.delete(oldest);
+  leave(name: MemberName, isFinal = false): Promise<Result<boolean, Refusal>> {
+    const { topic, group, member } = name;
+    if (isFinal) this.#gone.set(keyOf(name), this.#shares.ownerOfName(topic));
+    for (const [key] of this.#bans.surplus(this.#gone.entries(), ([, scope]) => scope))
+      this.#gone.delete(key);
     const topicId = this.#replica.state.byName(topic)?.id ?? 0;
     const hasLeft = this.#coordinator.leave(topicId, group, member);
     return this.#stored({ topicId, group }).then((stored) =>
@@ -237,16 +283,16 @@ export class GroupMembers {
 
   /** A group was deleted from a topic. If that was its last topic, Kafka's clients must not see it either. */
   deleted(group: string): void {
-    this.#kafka.forgetUnused(group);
+    for (const { id } of this.#kafka.namesakes(group)) this.#kafka.forgetUnused(id);
   }
 
   /** The groups that have members, once for each topic that these name. */
   *groups(): Iterable<{ readonly topicId: number; readonly group: string }> {
     yield* this.#coordinator.groups();
-    for (const group of this.#kafka.names())
-      for (const name of this.#kafka.group(group)?.topics() ?? []) {
+    for (const id of this.#kafka.names())
+      for (const name of this.#kafka.group(id)?.topics() ?? []) {
         const topic = this.#replica.state.byName(name ?? "");
-        if (topic !== undefined) yield { topicId: topic.id, group };
+        if (topic !== undefined) yield { topicId: topic.id, group: partsOfName(id).name };
       }
   }
 
@@ -254,9 +300,9 @@ export class GroupMembers {
   list(topicId: number, group: string): readonly ListedMember[] {
     const leftUntil = (deadlineMs: number): number =>
       Math.max(0, Math.round(deadlineMs - this.#nowMs));
-    const topic = this.#replica.state.byId(topicId)?.name ?? "";
-    const kafka = this.#kafka.group(group);
-    if (kafka?.reads(topic))
+    const topic = this.#nameOf(topicId);
+    const kafka = this.#kafkaReader(topicId, group);
+    if (kafka !== undefined)
       return kafka
         .members()
         .filter(({ topics }) => topics?.has(topic) ?? true)
@@ -292,7 +338,7 @@ export class GroupMembers {
       return this.#coordinator.holds(topicId, group, member, generation, partitions)
         ? undefined
         : reassigned(member, group, generation);
-    if (!this.hasHttpMembers(topicId, group) && !this.#hasKafkaMembers(topicId, group))
+    if (!this.hasHttpMembers(topicId, group) && this.#kafkaReader(topicId, group) === undefined)
       return undefined;
     return refuse(
       "wrong_group_mode",

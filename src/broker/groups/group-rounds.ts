@@ -6,6 +6,7 @@ import { decodeText } from "../../lib/bytes.ts";
 import { FEATURE } from "../../model/features.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../model/queue.ts";
+import { hasName } from "../../model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { GroupCommits } from "./group-commits.ts";
@@ -116,6 +117,7 @@ export class GroupRounds {
       if (name !== undefined && isIdle) idle.push({ name, partitions });
     };
     const unknown: { readonly name: Uint8Array; readonly partition: number }[] = [];
+    const topic = state.byId(topicId)?.name ?? "";
     let isOver = true;
     for (const slot of state.groups.slots(topicId, this.#after)) {
       if (name === undefined || Buffer.compare(name, slot.name) !== 0) {
@@ -128,7 +130,11 @@ export class GroupRounds {
         partitions = [];
         const text = decodeText(name);
         // Kafka's members read without naming their group, so their heartbeats count as its use.
-        hasMembers = this.#kafka.group(text)?.isVacant === false;
+        hasMembers = this.#kafka
+          .namesakes(text)
+          .some(
+            ({ group, scope }) => !group.isVacant && (hasName(scope, topic) || group.reads(topic)),
+          );
         // The progress of redrives must not expire: they are rare, and would send old letters again.
         isIdle = mayEnd && !hasMembers && text !== REDRIVE_GROUP;
       }

@@ -2,6 +2,8 @@
 
 import { encodeText } from "../../lib/bytes.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
+import { hasName, partsOfName, type Scope } from "../../model/scopes.ts";
+import type { Shares } from "../../model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { ControlLimits } from "../controls.ts";
@@ -20,6 +22,7 @@ import type { Catalog } from "./partition-sets.ts";
 export function groupServicesOf(
   replica: Replica,
   { groupsMax, groupIdleMsMax, waitingMax }: ControlLimits,
+  shares: Shares,
   tuning: BrokerTuning,
   rangeOf: RangeOf,
 ) {
@@ -30,18 +33,20 @@ export function groupServicesOf(
   );
   const coordinator = new Coordinator((place) => store.changed(place));
   const memberBytesMax = Math.min(tuning.memberBytesMax, GroupStore.valueBytesMax(replica));
-  const kafkaCoordinator = new KafkaCoordinator(
+  const kafkaCoordinator: KafkaCoordinator = new KafkaCoordinator(
     { ...tuning, memberBytesMax },
     {
       changed: (group) => store.changed({ topicId: KEYED_NO_TOPIC, group }),
-      hasPositions: (group) => hasPositions(replica, encodeText(group)),
+      hasPositions: (id) =>
+        hasPositions(replica, encodeText(partsOfName(id).name), kafkaCoordinator.scopeOf(id)),
       catalog: catalogOf(replica),
+      shares,
     },
   );
-  const commits = new GroupCommits(replica, groupsMax);
+  const commits = new GroupCommits(replica, shares, groupsMax, tuning.groupNotesBytesMax);
   const rounds = new GroupRounds(replica, commits, kafkaCoordinator, groupIdleMsMax, tuning);
   const members = new GroupMembers(
-    { replica, commits, rounds, coordinator, kafka: kafkaCoordinator, store },
+    { replica, commits, rounds, coordinator, kafka: kafkaCoordinator, store, shares },
     tuning,
   );
   const changes = new GroupChanges(replica, commits, rounds, members, rangeOf, waitingMax);
@@ -67,7 +72,8 @@ function catalogOf(replica: Replica): Catalog {
   };
 }
 
-function hasPositions({ state }: Replica, group: Uint8Array): boolean {
-  for (const { id } of state.topics()) for (const _ of state.groups.named(id, group)) return true;
+function hasPositions({ state }: Replica, group: Uint8Array, scope: Scope): boolean {
+  for (const id of state.groups.topicsOf(group))
+    if (hasName(scope, state.byId(id)?.name ?? "")) return true;
   return false;
 }

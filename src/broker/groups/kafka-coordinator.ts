@@ -1,10 +1,13 @@
 // All of Kafka's groups, during one time as the leader. Pure, like the groups. A new leader restores them from the log. A group
-// changes to the consumer protocol with the first member that uses it, and back after the last one.
+// changes to the consumer protocol with the first member that uses it, and back after the last one. Groups are known by their
+// full names (`model/scopes.ts`).
 
 import { fail, type Result } from "../../lib/result.ts";
 import { GROUP_KIND } from "../../model/group-rows.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
-import { ClassicGroup, type Totals } from "./classic-group.ts";
+import { partsOfName, type Scope } from "../../model/scopes.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
+import { ClassicGroup } from "./classic-group.ts";
 import type { Candidate } from "./classic-member.ts";
 import type { Answer, GroupError, Joined } from "./classic-protocol.ts";
 import { ConsumerGroup, type ConsumerTuning } from "./consumer-group.ts";
@@ -18,10 +21,19 @@ import {
 } from "./consumer-member.ts";
 import { CONSUMER_TYPE } from "./consumer-protocol.ts";
 import type { LoadedGroup } from "./group-store.ts";
+import { GroupTotals } from "./group-totals.ts";
 import type { Catalog } from "./partition-sets.ts";
 
 /** A group of either protocol. */
 export type KafkaGroup = ClassicGroup | ConsumerGroup;
+
+/** One of the groups that have the same plain name. */
+export interface Namesake {
+  /** Its full name. */
+  readonly id: string;
+  readonly scope: Scope;
+  readonly group: KafkaGroup;
+}
 
 /** The assignors of Kafka's clients. Others, like that of Kafka Streams, send their members data that the leader cannot compute. */
 const PLAIN_ASSIGNORS = new Set(["", "range", "roundrobin", "sticky", "cooperative-sticky"]);
@@ -32,24 +44,48 @@ interface Host {
   changed(name: string): void;
   hasPositions(name: string): boolean;
   readonly catalog: Catalog;
+  readonly shares: Shares;
 }
 
 /** Holds the Kafka groups that have members, and for a while those that had some. */
 export class KafkaCoordinator {
   readonly #tuning: ConsumerTuning;
   readonly #host: Host;
-  readonly #totals: Totals = { members: 0, consumers: 0, bytes: 0, rebalances: 0 };
+  readonly totals: GroupTotals;
   readonly #active = new Map<string, KafkaGroup>();
   /**
    * Oldest first. Tools expect to list and delete a group that has just ended, even if it has committed nothing. A group with
    * positions stays, so that its generation does.
    */
   readonly #vacant = new Map<string, { readonly group: KafkaGroup; readonly untilMs: number }>();
+  readonly #vacancies: SharedLimit;
+  /** The full names of the groups of both kinds, by their plain name. */
+  readonly #namesakes = new Map<string, Set<string>>();
   #scanMs = 0;
 
   constructor(tuning: ConsumerTuning, host: Host) {
     this.#tuning = tuning;
     this.#host = host;
+    this.totals = new GroupTotals(host.shares, tuning.membersBytesMax);
+    this.#vacancies = host.shares.limit({
+      name: "empty_groups",
+      max: tuning.emptyGroupsMax,
+      total: () => this.#vacant.size,
+      parts: () => this.#vacant.keys().map((name) => [this.scopeOf(name), 1]),
+    });
+  }
+
+  /** The scope in a group's full name. */
+  scopeOf(name: string): Scope {
+    return this.#host.shares.restored(partsOfName(name).stored);
+  }
+
+  /** The groups of all scopes that have a plain name. */
+  namesakes(plain: string): readonly Namesake[] {
+    return [...(this.#namesakes.get(plain) ?? [])].flatMap((id) => {
+      const group = this.group(id);
+      return group === undefined ? [] : { id, scope: this.scopeOf(id), group };
+    });
   }
 
   /** As `ClassicGroup.restore`. */
@@ -63,6 +99,8 @@ export class KafkaCoordinator {
   }
 
   #keep(name: string, group: KafkaGroup, nowMs: number): void {
+    const plain = partsOfName(name).name;
+    this.#namesakes.set(plain, (this.#namesakes.get(plain) ?? new Set<string>()).add(name));
     this.#vacant.delete(name);
     if (group.isVacant) this.#vacate(name, group, nowMs);
     else this.#active.set(name, group);
@@ -70,21 +108,19 @@ export class KafkaCoordinator {
 
   #createConsumer(name: string): ConsumerGroup {
     const host = this.#host;
-    return new ConsumerGroup(this.#tuning, this.#totals, host.catalog, () => host.changed(name));
+    const account = this.totals.accountOf(this.scopeOf(name));
+    return new ConsumerGroup(this.#tuning, account, host.catalog, () => host.changed(name));
   }
 
   #create(name: string): ClassicGroup {
-    return new ClassicGroup(this.#tuning, this.#totals, () => this.#host.changed(name));
+    const account = this.totals.accountOf(this.scopeOf(name));
+    return new ClassicGroup(this.#tuning, account, () => this.#host.changed(name));
   }
 
   #vacate(name: string, group: KafkaGroup, nowMs: number): void {
     this.#active.delete(name);
     this.#vacant.delete(name);
     this.#vacant.set(name, { group, untilMs: nowMs + this.#tuning.emptyGroupMs });
-  }
-
-  get totals(): Readonly<Totals> {
-    return this.#totals;
   }
 
   /** Number of groups with members. */
@@ -111,9 +147,7 @@ export class KafkaCoordinator {
     }
     const group = known ?? this.#create(name);
     group.join(candidate, hasRoom, nowMs, answer);
-    if (group.isVacant) return;
-    this.#vacant.delete(name);
-    this.#active.set(name, group);
+    if (!group.isVacant) this.#keep(name, group, nowMs);
   }
 
   /** As `ConsumerGroup.beat`. The first member creates the group, or takes it over from the classic protocol. */
@@ -161,6 +195,11 @@ export class KafkaCoordinator {
     if (this.#active.get(name)?.isVacant) this.#active.delete(name);
     this.#vacant.delete(name);
     this.#host.changed(name);
+    if (this.#active.has(name)) return;
+    const plain = partsOfName(name).name;
+    const namesakes = this.#namesakes.get(plain);
+    namesakes?.delete(name);
+    if (namesakes?.size === 0) this.#namesakes.delete(plain);
   }
 
   /** Forgets a group that has neither members nor positions. */
@@ -176,12 +215,13 @@ export class KafkaCoordinator {
       if (group.isVacant) this.#vacate(name, group, nowMs);
       else this.#downgrade(name, nowMs);
     }
+    for (const name of this.#vacancies.surplus(this.#vacant.keys(), (one) => this.scopeOf(one)))
+      this.forget(name);
     let looks = 0;
     for (const [name, { group, untilMs }] of this.#vacant) {
-      const isOneTooMany = this.#vacant.size > this.#tuning.emptyGroupsMax;
-      if (!isOneTooMany && (untilMs > nowMs || ++looks > this.#tuning.emptyGroupsPerScan)) break;
-      if (isOneTooMany || !this.#host.hasPositions(name)) this.forget(name);
-      else this.#vacate(name, group, nowMs);
+      if (untilMs > nowMs || ++looks > this.#tuning.emptyGroupsPerScan) break;
+      if (this.#host.hasPositions(name)) this.#vacate(name, group, nowMs);
+      else this.forget(name);
     }
   }
 
@@ -190,5 +230,6 @@ export class KafkaCoordinator {
     for (const group of this.#active.values()) group.end("notCoordinator");
     this.#active.clear();
     this.#vacant.clear();
+    this.#namesakes.clear();
   }
 }

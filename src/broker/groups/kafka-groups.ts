@@ -1,11 +1,13 @@
 // Decides on the leader the requests of Kafka's consumer groups: who is a member, and who may change which position. A Kafka
 // group is the groups of its name in all topics, so its positions are the committed offsets that HTTP consumers see.
+// Methods take the full name that `find` returns, unless they take a scope.
 
 import { encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { FEATURE } from "../../model/features.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../model/group-commands.ts";
 import { KEYED_NO_TOPIC } from "../../model/keyed-commands.ts";
+import { covers, hasName, partsOfName, type Scope } from "../../model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isKafkaGroupName, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -24,6 +26,16 @@ import type {
 import type { ConsumerGroup } from "./consumer-group.ts";
 import { type Beat, type Beaten, EPOCH } from "./consumer-member.ts";
 import { GroupCommits } from "./group-commits.ts";
+import {
+  coversGroup,
+  type FoundGroup,
+  findGroup,
+  type Hints,
+  hasTopic,
+  listedNames,
+  reachedBy,
+  readsAny,
+} from "./group-finder.ts";
 import type { GroupMembers } from "./group-members.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import { GroupStore } from "./group-store.ts";
@@ -56,6 +68,7 @@ interface PositionPlan {
 /** Kafka's groups, as the listener uses them. */
 export type KafkaGroupApi = Pick<
   KafkaGroups,
+  | "find"
   | "join"
   | "beat"
   | "readError"
@@ -78,8 +91,6 @@ type Shown = "type" | "state" | "generation" | "protocolType" | "protocol" | "to
 
 type Outcome<T> = Promise<Result<T, GroupError>>;
 type Errors = readonly (GroupError | undefined)[];
-/** Whether the client's token covers a topic. Undefined stands for all topics. */
-type Covers = (topic: string | undefined) => boolean;
 
 interface Parts {
   readonly replica: Replica;
@@ -93,6 +104,8 @@ interface Parts {
 }
 
 const SHORT_NAME = /^[^\0].{0,254}$/su;
+
+const plainOf = (id: string): string => partsOfName(id).name;
 
 const refused = (error: GroupError): Outcome<never> => Promise.resolve(fail(error));
 
@@ -113,7 +126,12 @@ export class KafkaGroups {
   /** The groups with members, their members and memory, and the rebalances that this node has completed. */
   counts() {
     const { size, totals } = this.#parts.kafka;
-    return { groups: size, ...totals };
+    return { groups: size, ...totals.counts() };
+  }
+
+  /** The group that a client means by a name. Use it in the same turn. */
+  find(name: string, scope: Scope, hints?: Hints): FoundGroup {
+    return findGroup(this.#parts.kafka, name, scope, hints);
   }
 
   /** A group that has members, or had some a short time ago. */
@@ -124,9 +142,9 @@ export class KafkaGroups {
     return group;
   }
 
-  /** The names for which `group` finds a group. */
-  names(): readonly string[] {
-    return this.#parts.kafka.names();
+  /** The names under which a scope finds the groups that it covers. */
+  names(scope: Scope): Iterable<string> {
+    return listedNames(this.#parts.kafka, scope);
   }
 
   /** Whether the feature level allows a name. A leader of version 0.3.0 could not delete a group that it cannot name. */
@@ -136,18 +154,19 @@ export class KafkaGroups {
   }
 
   /** Why this node takes no request for a group. As in Kafka, an empty name is only for plain commits and for deletion. */
-  #gate(group: string, mayBeEmpty = false): GroupError | undefined {
+  #gate(id: string, mayBeEmpty = false): GroupError | undefined {
+    const group = plainOf(id);
     if (!this.isName(group) || (group === "" && !mayBeEmpty)) return "invalidGroupId";
     return this.#parts.replica.isLeading ? undefined : "notCoordinator";
   }
 
   /** Resolves when the member is in a generation. The client must cover its own topics and those of the other members. */
-  join(request: JoinRequest, covers: Covers): Outcome<Joined> {
+  join(request: JoinRequest, own: Scope): Outcome<Joined> {
     const { kafka, members, replica } = this.#parts;
-    const { group, sessionMs, protocolType, protocols } = request;
+    const { sessionMs, protocolType, protocols } = request;
     const { memberSessionMsMin, memberSessionMsMax, memberProtocolsMax, memberBytesMax } =
       this.#tuning;
-    const gate = this.#gate(group);
+    const gate = this.#gate(this.find(request.group, own).id);
     if (gate !== undefined) return refused(gate);
     if (sessionMs < memberSessionMsMin || sessionMs > memberSessionMsMax)
       return refused("invalidSessionTimeout");
@@ -157,36 +176,60 @@ export class KafkaGroups {
     if (bytes > memberBytesMax) return refused("messageTooLarge");
     const candidate = candidateOf(request);
     if (candidate.row.length > GroupStore.valueBytesMax(replica)) return refused("messageTooLarge");
-    const names = [...(candidate.topics ?? [undefined]), ...(kafka.group(group)?.topics() ?? [])];
-    if (!names.every(covers)) return refused("groupAuthorizationFailed");
+    const names = [...(candidate.topics ?? [undefined])];
+    const hints = { member: request, topics: names, isJoining: true };
+    const found = this.find(request.group, own, hints);
+    const { id: group, name, scope } = found;
+    if (!found.isCovered || !names.every((topic) => hasTopic(scope, topic)))
+      return refused("groupAuthorizationFailed");
     const topics = candidate.topics
-      ? [...candidate.topics].flatMap((name) => replica.state.byName(name) ?? [])
+      ? [...candidate.topics].flatMap((topic) => replica.state.byName(topic) ?? [])
       : [...replica.state.topics()];
-    if (topics.some((topic) => this.#isOtherKind(topic, group)))
+    if (topics.some((topic) => this.#isOtherKind(topic, name)) || this.#isReadBeside(found, names))
       return refused("inconsistentGroupProtocol");
-    const hasRoom = members.size < this.#tuning.membersMax;
-    return this.#onceStored(group, (answer) => kafka.join(candidate, hasRoom, this.#nowMs, answer));
+    this.#leaveOthers(found, request);
+    const hasRoom = members.hasRoom(kafka.scopeOf(group), kafka.group(group)?.has(request));
+    return this.#onceStored(group, (answer) =>
+      kafka.join({ ...candidate, group }, hasRoom, this.#nowMs, answer),
+    );
+  }
+
+  /** Whether another group of the same plain name reads one of some topics. The two would share its positions. */
+  #isReadBeside({ id, name }: FoundGroup, topics: readonly (string | undefined)[]): boolean {
+    return this.#parts.kafka.namesakes(name).some((one) => one.id !== id && readsAny(one, topics));
+  }
+
+  /** Takes a member that moves to another group of its name out of the one that it was in. */
+  #leaveOthers({ id, name, scope }: FoundGroup, { memberId }: Identity): void {
+    for (const one of reachedBy(this.#parts.kafka, name, scope))
+      if (one.id !== id) one.group.leave({ memberId, instanceId: undefined }, this.#nowMs);
   }
 
   /** Answers a heartbeat of the consumer protocol. A member's pattern matches only topics that its client covers. */
-  beat(beat: Beat, covers: Covers): Outcome<Beaten> {
+  beat(asked: Beat, own: Scope): Outcome<Beaten> {
     const { kafka, members, replica, store } = this.#parts;
-    const { group, names = [], pattern = "" } = beat;
+    const { names = [], pattern = "" } = asked;
+    const isJoining = asked.epoch === EPOCH.join || names.length > 0;
+    const found = this.find(asked.group, own, { member: asked, topics: names, isJoining });
+    const { id: group, scope } = found;
+    const beat = { ...asked, group };
     const gate = this.#gate(group) ?? (store.isOn ? undefined : "unsupportedVersion");
     if (gate !== undefined) return refused(gate);
-    if (!names.every(covers)) return refused("topicAuthorizationFailed");
-    if (beat.epoch === EPOCH.join && ![...(kafka.group(group)?.topics() ?? [])].every(covers))
-      return refused("groupAuthorizationFailed");
+    if (!names.every((name) => hasName(scope, name))) return refused("topicAuthorizationFailed");
+    if (beat.epoch === EPOCH.join && !found.isCovered) return refused("groupAuthorizationFailed");
     if (pattern !== "" && !isPattern(pattern, this.#tuning.patternSizeMax))
       return refused("invalidRegularExpression");
     const isTaken = (name: string): boolean => {
       const topic = replica.state.byName(name);
-      return topic !== undefined && this.#isOtherKind(topic, group);
+      if (topic !== undefined && this.#isOtherKind(topic, found.name)) return true;
+      return this.#isReadBeside(found, [name]);
     };
     if (names.some(isTaken)) return refused("inconsistentGroupProtocol");
+    if (isJoining) this.#leaveOthers(found, beat);
+    const isKnown = beat.epoch !== EPOCH.join || kafka.group(group)?.has(beat);
     const allowance = {
-      hasRoom: members.size < this.#tuning.membersMax,
-      mayMatch: (name: string): boolean => covers(name) && !isTaken(name),
+      hasRoom: members.hasRoom(kafka.scopeOf(group), isKnown),
+      mayMatch: (name: string): boolean => hasName(scope, name) && !isTaken(name),
     };
     return this.#onceStored(group, (answer) => {
       const beaten = kafka.beat(beat, allowance, this.#nowMs);
@@ -218,13 +261,14 @@ export class KafkaGroups {
     return outcome.then((ended) => (ended.ok ? ended.value : fail("notCoordinator")));
   }
 
-  /** Resolves once the members of a group are committed as they are now. */
-  stored(group: string): Outcome<undefined> {
+  /** Resolves once the members of some groups are committed as they are now. */
+  stored(...groups: readonly string[]): Outcome<undefined> {
     const { members, store } = this.#parts;
     members.catchUp();
-    return store
-      .stored({ topicId: KEYED_NO_TOPIC, group })
-      .then((stored) => (stored.ok ? stored : fail("notCoordinator")));
+    const storing = groups.map((group) => store.stored({ topicId: KEYED_NO_TOPIC, group }));
+    return Promise.all(storing).then((all) =>
+      all.every(({ ok }) => ok) ? succeed(undefined) : fail("notCoordinator"),
+    );
   }
 
   /** Whether the group of this name in a topic is a work queue, or has members that use HTTP. */
@@ -270,11 +314,11 @@ export class KafkaGroups {
     return (this.group(name)?.state ?? "Empty") !== "Empty";
   }
 
-  /** Checks positions against the topics and the limits. The caller opens an entry with room for them, and has them written. */
+  /** Checks the positions of a plain name against the topics and the limits. The caller opens an entry with room for them, and has them written. */
   plan(name: string, positions: readonly Position[]): PositionPlan {
     const { commits } = this.#parts;
     const group = encodeText(name);
-    const room = commits.room(group, this.#tuning.groupNotesBytesMax);
+    const room = commits.room(group);
     const writes: (() => void)[] = [];
     let bytes = 0;
     const errors = positions.map((position): GroupError | undefined => {
@@ -311,10 +355,10 @@ export class KafkaGroups {
   /** Stores positions, all in one log entry. Resolves with the error of each, once that entry is applied. */
   commit(caller: Caller, positions: readonly Position[]): Outcome<Errors> {
     const { commits, store } = this.#parts;
-    const { group } = caller;
+    const group = plainOf(caller.group);
     const error = this.fence(caller);
     // Unless groups are stored, a change of leader forgets them. Their members must join again, not give up.
-    if (error === "unknownMemberId" && store.isOn && !this.#exists(group))
+    if (error === "unknownMemberId" && store.isOn && !this.#exists(caller.group))
       return refused("groupIdNotFound");
     if (error !== undefined) return refused(error);
     const plan = this.plan(group, positions);
@@ -328,8 +372,10 @@ export class KafkaGroups {
     return this.#write({ ...plan, write });
   }
 
-  #exists(name: string): boolean {
-    return this.group(name) !== undefined || this.positions(name).length > 0;
+  #exists(id: string): boolean {
+    const scope = this.#parts.kafka.scopeOf(id);
+    const isOwn = ({ topic }: Position): boolean => hasName(scope, topic);
+    return this.group(id) !== undefined || this.positions(plainOf(id)).some(isOwn);
   }
 
   #write({ errors, bytes, write }: PositionPlan): Outcome<Errors> {
@@ -351,13 +397,17 @@ export class KafkaGroups {
     );
   }
 
-  /** A group's applied positions in a topic, or in all topics. Reading them counts as use of the group. */
+  /** The applied positions of a plain name in a topic, or in all topics. Reading them counts as use of the group. */
   positions(name: string, only?: string): readonly Position[] {
     const { replica, rounds } = this.#parts;
     const { state } = replica;
     const group = encodeText(name);
     const found: Position[] = [];
-    for (const topic of only === undefined ? state.topics() : [state.byName(only)]) {
+    const topics =
+      only === undefined
+        ? Array.from(state.groups.topicsOf(group), (id) => state.byId(id))
+        : [state.byName(only)];
+    for (const topic of topics) {
       if (topic === undefined || topic.mode === "rocket") continue;
       for (const { partition, committedOffset } of state.groups.named(topic.id, group)) {
         const note = state.groups.notes.get(topic.id, partition, group);
@@ -368,30 +418,33 @@ export class KafkaGroups {
     return found;
   }
 
-  /** Deletes a group without members from all topics, which the client must cover. */
-  delete(name: string, covers: Covers): Outcome<undefined> {
-    const gate = this.#gate(name, true);
+  /** Deletes the groups of a name from all topics of a scope, if they have no members. */
+  delete(given: string, own: Scope): Outcome<undefined> {
+    const { id, name, scope } = this.find(given, own);
+    const gate = this.#gate(id, true);
     if (gate !== undefined) return refused(gate);
     const { kafka } = this.#parts;
-    const places = this.positions(name);
-    const known = this.group(name);
-    if (known === undefined && places.length === 0) return refused("groupIdNotFound");
-    if (![...places.map(({ topic }) => topic), ...(known?.topics() ?? [])].every(covers))
-      return refused("groupAuthorizationFailed");
+    const places = this.positions(name).filter(({ topic }) => hasName(scope, topic));
+    const known = reachedBy(kafka, name, scope).filter(
+      (one) => this.#hasMembers(one.id) || covers(scope, one.scope),
+    );
+    if (known.length + places.length === 0) return refused("groupIdNotFound");
+    if (!known.every((one) => coversGroup(own, one))) return refused("groupAuthorizationFailed");
     const plan = this.#removal(name, places);
-    if (this.#hasMembers(name) || plan.errors.includes("groupSubscribedToTopic"))
+    const hasMembers = known.some((one) => this.#hasMembers(one.id));
+    if (hasMembers || plan.errors.includes("groupSubscribedToTopic"))
       return refused("nonEmptyGroup");
     return this.#write(plan).then((deleted) => {
       if (!deleted.ok) return deleted;
-      kafka.forget(name);
-      return this.stored(name);
+      for (const one of known) kafka.forget(one.id);
+      return this.stored(...known.map((one) => one.id));
     });
   }
 
   /** Deletes a group's positions in topics that none of its members reads. Resolves with the error of each. */
-  deletePositions(name: string, places: readonly Place[]): Outcome<Errors> {
-    const error = this.#gate(name) ?? (this.#exists(name) ? undefined : "groupIdNotFound");
-    return error === undefined ? this.#write(this.#removal(name, places)) : refused(error);
+  deletePositions(id: string, places: readonly Place[]): Outcome<Errors> {
+    const error = this.#gate(id) ?? (this.#exists(id) ? undefined : "groupIdNotFound");
+    return error === undefined ? this.#write(this.#removal(plainOf(id), places)) : refused(error);
   }
 
   #removal(name: string, places: readonly Place[]): PositionPlan {

@@ -8,7 +8,14 @@ import type { Refusal } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
 import type { EncodedBatch } from "../../model/produce.ts";
 import { EPOCH_MAX } from "../../model/producer-codec.ts";
-import { type IdState, NOBODY, type ProducerEpoch } from "../../model/transactional-id.ts";
+import { partsOfName, storedScope } from "../../model/scopes.ts";
+import type { Shares } from "../../model/shares.ts";
+import {
+  type IdState,
+  NOBODY,
+  type ProducerEpoch,
+  scopeTextOf,
+} from "../../model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { nameOfPlace } from "../../topics/mod.ts";
 import type { Caller, GroupError } from "../groups/classic-protocol.ts";
@@ -16,6 +23,7 @@ import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { type IdUser, keyOfId, mayUseId } from "./id-owners.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
 import { RangeSweeper } from "./range-sweeper.ts";
@@ -28,7 +36,15 @@ import { TransactionalIds } from "./transactional-ids.ts";
 /** Kafka's transactions, as the listeners use them. */
 export type KafkaTransactionApi = Pick<
   KafkaTransactions,
-  "init" | "open" | "admit" | "noteRefused" | "addPositions" | "end" | "abort" | "unstable"
+  | "keyOf"
+  | "init"
+  | "open"
+  | "admit"
+  | "noteRefused"
+  | "addPositions"
+  | "end"
+  | "abort"
+  | "unstable"
 >;
 
 /** The end of a transaction: the run with which its producer goes on, and the batches that waited in memory and are stored now. */
@@ -42,6 +58,7 @@ interface Parts {
   readonly sequences: Sequences;
   readonly commits: GroupCommits;
   readonly groups: Pick<KafkaGroups, "fence" | "isName" | "plan">;
+  readonly shares: Shares;
 }
 
 const DONE = succeed(undefined);
@@ -66,7 +83,7 @@ export class KafkaTransactions {
   };
 
   constructor(parts: Parts, tuning: BrokerTuning) {
-    const ids = new TransactionalIds(parts.replica, tuning);
+    const ids = new TransactionalIds(parts.replica, parts.shares, tuning);
     this.#parts = parts;
     this.#tuning = tuning;
     this.#ids = ids;
@@ -94,20 +111,32 @@ export class KafkaTransactions {
     return this.#parts.replica.state.featureLevel >= FEATURE.loggedTransactions;
   }
 
+  get #isScoped(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.scopedIds;
+  }
+
+  /** The stored id that a client means by a name. The other methods take that. Use it in the same turn. */
+  keyOf(name: string, user: IdUser): string {
+    if (!this.#isScoped) return name;
+    return keyOfId(this.#parts.shares, name, user, (key) => this.#ids.get(key));
+  }
+
   /**
    * Gives the sender the next epoch of an id, which aborts the open transaction and fences all earlier producers. A sender with
    * a producer id must still hold the id. @param freshId An unused producer id.
    */
   init(sender: Transactor, timeoutMs: number, freshId: number): Outcome<ProducerEpoch> {
     return this.#decide(() => {
-      const { id, scope } = sender;
-      if (id === "" || encodeText(id).length > this.#tuning.transactionalIdBytesMax)
-        return fail("invalidRequest");
+      const { id } = sender;
+      const scope = this.#isScoped ? scopeTextOf(sender.scope) : sender.scopeName;
+      const { name, stored } = partsOfName(id);
+      const isTooLong = encodeText(name).length > this.#tuning.transactionalIdBytesMax;
+      if (name === "" || isTooLong || storedScope(stored) !== stored) return fail("invalidRequest");
       if (timeoutMs < 1 || timeoutMs > this.#tuning.transactionMsMax)
         return fail("invalidTransactionTimeout");
       const old = this.#stateOf(id);
-      if (old === undefined && this.#ids.isFull) return fail("coordinatorLoading");
-      if (old !== undefined && !mayUse(sender, old))
+      if (old === undefined && this.#ids.isFull(sender.scope)) return fail("coordinatorLoading");
+      if (old !== undefined && !mayUseId(this.#parts.shares, sender, old))
         return fail("transactionalIdAuthorizationFailed");
       const isHolder = old !== undefined && sender.producerId >= 0;
       if (isHolder && isSame(sender, old.replaced)) return succeed(old);
@@ -186,7 +215,7 @@ export class KafkaTransactions {
       return this.#decide(() => fail("outOfOrderSequence"));
     batch.transaction = running.head.number;
     batch.mayLeaveGap = !state.isStrict && lowest === undefined;
-    return this.logged.rangeRefusal;
+    return this.logged.rangeRefusal(batch.topicId);
   }
 
   /** Notes a transactional batch that the listener has refused, so that the next one does not take its place. */
@@ -199,7 +228,7 @@ export class KafkaTransactions {
     if (running && state && isSame(batch, state)) this.logged.noteSequence(running, batch);
   }
 
-  /** Adds positions of a group to the open transaction. Resolves with the error of each. */
+  /** Adds positions of a group, which the caller names in full, to the open transaction. Resolves with the error of each. */
   addPositions(
     sender: Transactor,
     caller: Caller,
@@ -207,7 +236,7 @@ export class KafkaTransactions {
   ): Outcome<readonly (GroupError | undefined)[]> {
     return this.#asHolder(sender, (state) => {
       const { groups, replica } = this.#parts;
-      const { group } = caller;
+      const group = partsOfName(caller.group).name;
       const writable = this.#writable(sender, state);
       if (!writable.ok) return writable;
       if (group === "" || !groups.isName(group)) return fail("invalidGroupId");
@@ -243,7 +272,7 @@ export class KafkaTransactions {
       const held = this.#held(sender);
       if (held.ok) return this.#end(sender, held.value, isCommit, freshId);
       const state = this.#ids.get(sender.id);
-      if (state === undefined || !mayUse(sender, state)) return held;
+      if (state === undefined || !mayUseId(this.#parts.shares, sender, state)) return held;
       const isOwnEnd = isSame(sender, state.replaced) && state.phase !== "none";
       if (isOwnEnd && isCommit === (state.phase === "committed")) return ended(state);
       if (isOwnEnd && state.phase !== "open") return fail("invalidTransactionState");
@@ -352,7 +381,7 @@ export class KafkaTransactions {
   /** The state of an id, if the sender holds it. */
   #held(sender: Transactor): Decision<IdState> {
     const state = this.#stateOf(sender.id);
-    if (state !== undefined && !mayUse(sender, state))
+    if (state !== undefined && !mayUseId(this.#parts.shares, sender, state))
       return fail("transactionalIdAuthorizationFailed");
     if (state?.producerId !== sender.producerId) return fail("invalidProducerIdMapping");
     return state.epoch === sender.epoch && state.epoch < EPOCH_MAX
@@ -406,7 +435,3 @@ const runAfter = ({ producerId, epoch }: ProducerEpoch, freshId: number): Produc
 
 const isSame = (left: ProducerEpoch, right: ProducerEpoch): boolean =>
   left.producerId === right.producerId && left.epoch === right.epoch;
-
-/** A token for some topics must not fence the producers of other tokens, nor end their transactions. */
-const mayUse = ({ scope }: Transactor, state: IdState): boolean =>
-  scope === "" || scope === state.scope;

@@ -7,6 +7,8 @@ import { putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import type { EncodedBatch } from "../../model/produce.ts";
+import { type Scope, storedScope } from "../../model/scopes.ts";
+import { type SharedLimit, type Shares, Tally } from "../../model/shares.ts";
 import {
   logTagOf,
   numberTaken,
@@ -24,6 +26,7 @@ import type { Pending, Replica, Term } from "../../replica/mod.ts";
 import { nameOfPlace } from "../../topics/mod.ts";
 import { GroupCommits, type GroupPartition } from "../groups/group-commits.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { ownerOfId } from "./id-owners.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
 /** The space that a command of `transaction-commands.ts` needs in an entry, besides an id, a group or metadata. */
@@ -35,11 +38,13 @@ interface Parts {
   readonly replica: Replica;
   readonly commits: GroupCommits;
   readonly ids: TransactionalIds;
+  readonly shares: Shares;
 }
 
 /** An open transaction as the leader sees it, with its unapplied changes. */
 export interface Running {
   readonly head: TransactionHead;
+  readonly scope: Scope;
   /** When it times out, by the monotonic clock. */
   readonly deadlineMs: number;
   /** A request to end it must come on a connection that was opened at this time or later. */
@@ -67,7 +72,9 @@ const memoryOf = ({ positions, positionBytes }: Running): number =>
 /** The open transactions in the log, by transactional id. */
 export class LoggedTransactions {
   /** Approximate memory of the open transactions, without their ranges. */
-  memoryBytes = 0;
+  #memory = new Tally();
+  readonly #memoryLimit: SharedLimit;
+  readonly #rangeLimit: SharedLimit;
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
   readonly #running = new Map<string, Running>();
@@ -85,6 +92,27 @@ export class LoggedTransactions {
     this.#tuning = tuning;
     this.#ranges = parts.replica.leadership.pending();
     parts.commits.onCommitted = (place) => this.#overtake(place, Infinity);
+    const { shares } = parts;
+    const { transactions } = parts.replica.state;
+    this.#memoryLimit = shares.limit({
+      name: "transaction_bytes",
+      max: tuning.stagedBytesMax,
+      total: () => this.memoryBytes,
+      parts: () => this.#memory.parts(),
+    });
+    this.#rangeLimit = shares.limit({
+      name: "transaction_ranges",
+      max: tuning.transactionRangesMax,
+      total: () => transactions.rangeCount + this.#ranges.weight,
+      *parts() {
+        for (const { name, ranges } of transactions.topics())
+          for (const { size } of ranges.values()) yield [shares.ownerOfName(name), size];
+      },
+    });
+  }
+
+  get memoryBytes(): number {
+    return this.running.size === 0 ? 0 : this.#memory.total();
   }
 
   /** The open transactions. None if this node does not lead. */
@@ -93,7 +121,7 @@ export class LoggedTransactions {
     if (term.isOver || term !== this.#term) {
       this.#running.clear();
       this.#holders.clear();
-      this.memoryBytes = 0;
+      this.#memory = new Tally();
       this.#term = term;
       if (!term.isOver) this.#load();
     }
@@ -122,8 +150,10 @@ export class LoggedTransactions {
 
   #begin(head: TransactionHead, deadlineMs: number, connectedMs: number): Running {
     const positions = new Map<string, PendingPosition>();
+    const { ids, shares } = this.#parts;
     const running = {
       head,
+      scope: ownerOfId(shares, ids.get(head.id) ?? { scope: "" }),
       deadlineMs,
       connectedMs,
       positions,
@@ -131,17 +161,17 @@ export class LoggedTransactions {
       lowest: new Map(),
     };
     this.#running.set(head.id, running);
-    this.memoryBytes += memoryOf(running);
+    this.#memory.add(running.scope, memoryOf(running));
     return running;
   }
 
   #hold(running: Running, position: PendingPosition): void {
     const name = nameOf(position);
     this.#release(running, name);
-    this.memoryBytes -= memoryOf(running);
+    this.#memory.add(running.scope, -memoryOf(running));
     running.positions.set(name, position);
     running.positionBytes += bytesOf(position);
-    this.memoryBytes += memoryOf(running);
+    this.#memory.add(running.scope, memoryOf(running));
     this.#holders.set(name, (this.#holders.get(name) ?? new Set<Running>()).add(running));
     this.#lastOrder = Math.max(this.#lastOrder, position.order);
   }
@@ -149,10 +179,10 @@ export class LoggedTransactions {
   #release(running: Running, name: string): void {
     const position = running.positions.get(name);
     if (position === undefined) return;
-    this.memoryBytes -= memoryOf(running);
+    this.#memory.add(running.scope, -memoryOf(running));
     running.positions.delete(name);
     running.positionBytes -= bytesOf(position);
-    this.memoryBytes += memoryOf(running);
+    this.#memory.add(running.scope, memoryOf(running));
     const holders = this.#holders.get(name);
     holders?.delete(running);
     if (holders?.size === 0) this.#holders.delete(name);
@@ -178,7 +208,7 @@ export class LoggedTransactions {
   open(id: string, state: IdState): Running | undefined {
     const { replica, ids } = this.#parts;
     const { batcher, clock, self } = replica;
-    if (this.running.size > 0 && this.memoryBytes >= this.#tuning.stagedBytesMax) return undefined;
+    if (!this.#memoryLimit.admits(ownerOfId(this.#parts.shares, state))) return undefined;
     const number = ++this.#lastNumber;
     batcher.open(2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES));
     const logTag = logTagOf(self.clusterId);
@@ -190,12 +220,13 @@ export class LoggedTransactions {
   }
 
   /** Why a transaction may not write another batch. Aborted ranges stay until their records are deleted or packed. */
-  get rangeRefusal(): Refusal | undefined {
-    const max = this.#tuning.transactionRangesMax;
-    if (this.#parts.replica.state.transactions.rangeCount + this.#ranges.weight < max)
-      return undefined;
-    const message = `Open and aborted transactions have ${max} ranges of offsets, which is the limit. Retention and delete-before free those of aborted ones`;
-    return refuse("limit_exceeded", message, { limit: "transaction_ranges", max });
+  rangeRefusal(topicId: number): Refusal | undefined {
+    const { replica, shares } = this.#parts;
+    const scope = shares.ownerOfName(replica.state.byId(topicId)?.name ?? "");
+    if (this.#rangeLimit.fits(scope)) return undefined;
+    const { fields, sentence } = this.#rangeLimit.refused(scope);
+    const message = `Open and aborted transactions have ${fields.max} ranges of offsets, which is the limit${sentence}. Retention and delete-before free those of aborted ones`;
+    return refuse("limit_exceeded", message, fields);
   }
 
   /** Adds the range of a batch to the entry that has its records, which must have `COMMAND_RESERVED_BYTES` of space. */
@@ -229,9 +260,12 @@ export class LoggedTransactions {
     const bytes = sumOf(positions);
     const replaced = new Set(positions.flatMap((one) => running.positions.get(nameOf(one)) ?? []));
     const grownBytes = bytes - sumOf([...replaced]);
-    const endBytes = running.positionBytes + grownBytes + this.#tuning.transactionalIdBytesMax * 2;
+    const idBytes = this.#tuning.transactionalIdBytesMax + 2 * storedScope(running.scope).length;
+    const endBytes = running.positionBytes + grownBytes + 2 * idBytes;
     if (gate.sizeRefusal(Math.max(bytes, endBytes) + OVERHEAD_BYTES) !== undefined) return false;
-    if (grownBytes > 0 && this.memoryBytes >= this.#tuning.stagedBytesMax) return false;
+    // Counted before it is taken, so that one large request does not use up the reserves of others.
+    const memoryBytes = 2 * grownBytes + (positions.length - replaced.size) * OVERHEAD_BYTES;
+    if (grownBytes > 0 && !this.#memoryLimit.admits(running.scope, memoryBytes)) return false;
     if (bytes === 0) return true;
     batcher.open(bytes);
     for (const added of positions) {
@@ -261,7 +295,7 @@ export class LoggedTransactions {
     );
     ids.set(head.id, next);
     this.#running.delete(head.id);
-    this.memoryBytes -= memoryOf(running);
+    this.#memory.add(running.scope, -memoryOf(running));
     if (isCommit) for (const position of positions) this.#overtake(position, position.order);
   }
 

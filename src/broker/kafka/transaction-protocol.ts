@@ -3,6 +3,7 @@
 import type { Result } from "../../lib/result.ts";
 import type { ProducerEpoch } from "../../model/transactional-id.ts";
 import type { GroupError } from "../groups/classic-protocol.ts";
+import type { IdUser } from "./id-owners.ts";
 
 /** Why a request of a transaction fails, by the name of Kafka's error. */
 export type TransactionError =
@@ -21,10 +22,8 @@ export type TransactionError =
   | "connectionTooOld";
 
 /** The sender of a request. */
-export interface Transactor extends ProducerEpoch {
+export interface Transactor extends ProducerEpoch, IdUser {
   readonly id: string;
-  /** The topics of its token; empty for all topics. */
-  readonly scope: string;
   /** When its connection was opened, by the monotonic clock. */
   readonly connectedMs: number;
   /** Whether the request is of `transaction.version` 2: a write opens the transaction, and its end raises the epoch. */

@@ -2,10 +2,12 @@
 
 import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { SEQUENCE_MAX } from "../../model/producer-codec.ts";
+import type { Shares } from "../../model/shares.ts";
 import type { TransactionHead } from "../../model/transaction-commands.ts";
 import { decodeIdState, type IdState } from "../../model/transactional-id.ts";
 import type { TopicsState } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { type IdUser, mayUseId } from "./id-owners.ts";
 
 /** A transactional id with its open or last transaction. */
 export interface TransactionView extends IdState {
@@ -34,15 +36,17 @@ export interface ProducerView {
 /** The views, as the listeners use them. */
 export type TransactionViewApi = Pick<
   TransactionViews,
-  "get" | "open" | "recent" | "producers" | "holding"
+  "get" | "maySee" | "open" | "recent" | "producers" | "holding"
 >;
 
 /** Describes transactions and producers. */
 export class TransactionViews {
   readonly #state: TopicsState;
+  readonly #shares: Shares;
   readonly #tuning: BrokerTuning;
 
-  constructor(state: TopicsState, tuning: BrokerTuning) {
+  constructor(state: TopicsState, shares: Shares, tuning: BrokerTuning) {
+    this.#shares = shares;
     this.#state = state;
     this.#tuning = tuning;
   }
@@ -57,15 +61,28 @@ export class TransactionViews {
     return [...this.#state.transactions.open()].flatMap(({ head }) => this.get(head.id) ?? []);
   }
 
-  /** The ids of `open`, and as many of the others as a list may have, the newest first. */
-  recent(): TransactionView[] {
-    const views = this.open();
+  /** A token sees the ids that it could take. */
+  maySee(user: IdUser, id: Pick<IdState, "scope">): boolean {
+    return mayUseId(this.#shares, user, id);
+  }
+
+  /** The open ids that a token sees, and as many of its others as a list may have: the newest of each scope. */
+  recent(user: IdUser): TransactionView[] {
+    const { ids } = this.#state;
+    const views = this.open().filter((view) => this.maySee(user, view));
+    const rings = ids
+      .rings()
+      .filter((ring) => this.maySee(user, ring))
+      .toArray();
     let left = this.#tuning.listedIdsMax;
-    for (const { key, value } of this.#state.ids.all("newest")) {
-      if (left-- === 0) break;
-      const state = decodeIdState(value);
-      if (state.transaction === 0) views.push(this.#viewOf(decodeText(key), state));
-    }
+    for (const [i, ring] of rings.sort((one, other) => one.size - other.size).entries())
+      for (const { key, value } of ids
+        .all(ring, "newest")
+        .take(Math.ceil(left / (rings.length - i)))) {
+        const state = decodeIdState(value);
+        if (state.transaction === 0) views.push(this.#viewOf(decodeText(key), state));
+        left -= 1;
+      }
     return views;
   }
 

@@ -5,6 +5,8 @@ import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
 import { KEYED_FIXED_BYTES } from "../../model/keyed-commands.ts";
+import type { Scope } from "../../model/scopes.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import {
   decodeIdState,
   encodeIdState,
@@ -13,7 +15,9 @@ import {
   placeOfId,
 } from "../../model/transactional-id.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
+import type { IdRing } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { ownerOfId } from "./id-owners.ts";
 import { SettledTime } from "./settled-time.ts";
 
 /** Reads and writes the states of transactional ids. */
@@ -27,13 +31,33 @@ export class TransactionalIds {
   readonly #time: SettledTime;
   /** The entry with the last removals. The next ones wait for it, because only the applied table knows its bytes. */
   readonly #forgetting: Pending<true>;
+  readonly #shares: Shares;
+  readonly #count: SharedLimit;
+  readonly #bytes: SharedLimit;
 
-  constructor(replica: Replica, tuning: BrokerTuning) {
+  constructor(replica: Replica, shares: Shares, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#pending = replica.leadership.pending();
     this.#forgetting = replica.leadership.pending();
     this.#time = new SettledTime(replica, tuning);
     this.#tuning = tuning;
+    this.#shares = shares;
+    const { ids } = replica.state;
+    const idsMax = (): number => this.#idsMax;
+    this.#count = shares.limit({
+      name: "transactional_ids",
+      get max() {
+        return idsMax();
+      },
+      total: () => ids.size + this.#pending.weight,
+      parts: () => ids.rings().map((ring) => [ownerOfId(shares, ring), ring.size]),
+    });
+    this.#bytes = shares.limit({
+      name: "transactional_id_bytes",
+      max: tuning.transactionalIdsBytesMax,
+      total: () => ids.storedBytes,
+      parts: () => ids.rings().map((ring) => [ownerOfId(shares, ring), ring.storedBytes]),
+    });
   }
 
   /** The space that `set` needs in an entry. */
@@ -51,12 +75,11 @@ export class TransactionalIds {
     return this.#isLogged ? transactionalIdsMax : Math.min(transactionalIdsMax, stagedIdsMax);
   }
 
-  /** Whether new ids come faster than old ones go, and must wait. */
-  get isFull(): boolean {
-    const { ids } = this.#replica.state;
-    const isMany =
-      ids.size + this.#pending.weight >= this.#idsMax + this.#tuning.forgottenPerTickMax;
-    return isMany || ids.storedBytes > 1.1 * this.#tuning.transactionalIdsBytesMax;
+  /** Whether new ids of a scope come faster than old ones go, and must wait. */
+  isFull(scope: Scope): boolean {
+    const { forgottenPerTickMax, transactionalIdsBytesMax } = this.#tuning;
+    const fitsCount = this.#count.fits(scope, 1, -forgottenPerTickMax);
+    return !fitsCount || !this.#bytes.fits(scope, 0, -transactionalIdsBytesMax / 10);
   }
 
   get(id: string): IdState | undefined {
@@ -89,26 +112,32 @@ export class TransactionalIds {
     const { state, gate } = this.#replica;
     const { ids } = state;
     if (ids.size === 0 || gate.refusal !== undefined || this.#forgetting.size > 0) return;
-    const { forgottenPerTickMax, transactionalIdIdleMsMax, transactionalIdsBytesMax } =
-      this.#tuning;
-    const idleMs = this.#time.now() - transactionalIdIdleMsMax;
+    const idleMs = this.#time.now() - this.#tuning.transactionalIdIdleMsMax;
     let surplus = ids.size + this.#pending.weight - this.#idsMax;
-    let surplusBytes = ids.storedBytes - transactionalIdsBytesMax;
-    let left = forgottenPerTickMax;
-    for (const { key, value } of ids.all("oldest")) {
-      const isIdle = idTimeOf(value) <= idleMs;
-      if (left === 0 || !(isIdle || surplus > 0 || surplusBytes > 0)) return;
-      const id = decodeText(key);
-      const { phase, transaction } = decodeIdState(value);
-      // A transaction that was lost with a leader's memory stays open until its producer returns.
-      const isOpen = transaction > 0 || (phase === "open" && !isIdle);
-      if (isOpen || this.#pending.get(id) !== undefined) continue;
-      this.#forget(id);
-      this.evicted += isIdle ? 0 : 1;
-      surplus -= 1;
-      surplusBytes -= key.length + value.length;
-      left -= 1;
-    }
+    let surplusBytes = ids.storedBytes - this.#tuning.transactionalIdsBytesMax;
+    const heaviest =
+      surplus > 0 || surplusBytes > 0
+        ? (surplus > 0 ? this.#count : this.#bytes).heaviest()
+        : undefined;
+    const isHeaviest = (ring: IdRing): boolean =>
+      this.#shares.ownerOf(ownerOfId(this.#shares, ring)) === heaviest;
+    let left = this.#tuning.forgottenPerTickMax;
+    for (const ring of ids.rings())
+      for (const { key, value } of ids.all(ring, "oldest")) {
+        if (left === 0) return;
+        const isIdle = idTimeOf(value) <= idleMs;
+        if (!isIdle && !((surplus > 0 || surplusBytes > 0) && isHeaviest(ring))) break;
+        const id = decodeText(key);
+        const { phase, transaction } = decodeIdState(value);
+        // A transaction that was lost with a leader's memory stays open until its producer returns.
+        const isOpen = transaction > 0 || (phase === "open" && !isIdle);
+        if (isOpen || this.#pending.get(id) !== undefined) continue;
+        this.#forget(id);
+        this.evicted += isIdle ? 0 : 1;
+        surplus -= 1;
+        surplusBytes -= key.length + value.length;
+        left -= 1;
+      }
   }
 
   #forget(id: string): void {

@@ -1,6 +1,7 @@
 // The requests with which tools and stream processors look at producers and transactions, and abort one that hangs.
 
 import type { TransactionView } from "../../broker/mod.ts";
+import { fullName, partsOfName } from "../../model/scopes.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { inTime } from "../groups/shared.ts";
@@ -34,9 +35,14 @@ const KNOWN_STATES: ReadonlySet<string> = new Set([
 
 const PARTITIONS = listOf({ name: string, partitions: list(int32) });
 
-/** A token sees the ids that it could take. */
-const maySee = ({ grant }: Call, { scope }: TransactionView): boolean =>
-  grant.allows("read") && (grant.isUnscoped || grant.scopeName === scope);
+const maySee = ({ broker, grant }: Call, view: TransactionView): boolean =>
+  broker.transactionViews.maySee(grant, view);
+
+/** The name by which a client knows an id. */
+function shownName({ grant }: Call, key: string): string {
+  const { name } = partsOfName(key);
+  return fullName(name, grant.scope) === key ? name : key;
+}
 
 /** Whether this node leads, and has applied all that was committed before the call. */
 async function leads(call: Call): Promise<boolean> {
@@ -122,14 +128,15 @@ export const DESCRIBE_TRANSACTIONS = api({
     const isLeading = await leads(call);
     const describe = (id: string) => {
       if (!isLeading) return { id, error: CODE.notCoordinator };
-      const view = call.broker.transactionViews.get(id);
+      const { kafkaTransactions, transactionViews } = call.broker;
+      const view = transactionViews.get(kafkaTransactions.keyOf(id, call.grant));
       if (view === undefined) return { id, error: CODE.transactionalIdNotFound };
       if (!maySee(call, view)) return { id, error: CODE.transactionalIdAuthorizationFailed };
       const topics = Array.from(
         Map.groupBy(view.partitions, ({ topic }) => topic),
         ([name, written]) => ({ name, partitions: written.map(({ partition }) => partition) }),
       );
-      return { ...view, state: STATE_OF[view.phase], topics };
+      return { ...view, id, state: STATE_OF[view.phase], topics };
     };
     return { transactions: Array.from(new Set(request.ids), describe) };
   },
@@ -163,15 +170,18 @@ export const LIST_TRANSACTIONS = api({
     const { transactionViews: views } = call.broker;
     const beforeMs = call.broker.now() - request.durationMs;
     const transactions = views
-      .recent()
+      .recent(call.grant)
       .filter(
         (view) =>
-          maySee(call, view) &&
           (states.size === 0 || states.has(STATE_OF[view.phase])) &&
           (producerIds.size === 0 || producerIds.has(view.producerId)) &&
           (request.durationMs < 0 || (view.startMs >= 0 && view.startMs < beforeMs)),
       )
-      .map(({ id, producerId, phase }) => ({ id, producerId, state: STATE_OF[phase] }));
+      .map(({ id, producerId, phase }) => ({
+        id: shownName(call, id),
+        producerId,
+        state: STATE_OF[phase],
+      }));
     return { unknownStates, transactions };
   },
 });

@@ -29,7 +29,7 @@ import {
   withDefault,
 } from "../wire/fields.ts";
 import { NO_OPERATIONS, operationsOf } from "./directory.ts";
-import { codeOfGroup, coversMembers, coversOf, gateOf, inTime } from "./shared.ts";
+import { codeOfGroup, gateOf, groupOf, inTime } from "./shared.ts";
 
 /** A member's id is part of the keys of its rows in the log. */
 const MEMBER_ID_BYTES_MAX = 255;
@@ -42,7 +42,7 @@ const MESSAGES: Partial<Record<GroupError, string>> = {
   groupIdNotFound:
     "The group has classic members that are not consumers with one of Kafka's own assignors",
   inconsistentGroupProtocol:
-    "In a subscribed topic, this group is a work queue or has members that use HTTP",
+    "In a subscribed topic, this group is a work queue, or has members that use HTTP or a token for other topics",
   invalidRegularExpression:
     "The pattern must have RE2's syntax and only ASCII, and must not be too long with its repetitions written out",
   groupMaxSizeReached:
@@ -135,7 +135,7 @@ export const CONSUMER_GROUP_HEARTBEAT = api({
       assignor: assignor ?? undefined,
       owned: owned === null ? undefined : numbered(call, owned),
     };
-    const answer = await inTime(call, call.broker.kafkaGroups.beat(beat, coversOf(call)));
+    const answer = await inTime(call, call.broker.kafkaGroups.beat(beat, call.grant.scope));
     if (!answer.ok) {
       // Consumers give up after a timeout in the reply, and look for the coordinator again after this error.
       if (answer.error === "requestTimedOut") return { error: CODE.coordinatorNotAvailable };
@@ -151,11 +151,11 @@ export const CONSUMER_GROUP_HEARTBEAT = api({
 });
 
 function describe(call: Call, name: string) {
-  const gate =
-    gateOf(call, "read") ?? (coversMembers(call, name) ? undefined : "groupAuthorizationFailed");
+  const { id, isCovered } = groupOf(call, name);
+  const gate = gateOf(call, "read") ?? (isCovered ? undefined : "groupAuthorizationFailed");
   if (gate !== undefined) return { error: codeOfGroup(gate) };
   const { broker } = call;
-  const group = broker.kafkaGroups.group(name);
+  const group = broker.kafkaGroups.group(id);
   // After this error, clients ask with DescribeGroups.
   if (group?.type !== "consumer")
     return {

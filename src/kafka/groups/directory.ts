@@ -2,6 +2,7 @@
 
 import { CONSUMER_TYPE, type GroupView } from "../../broker/mod.ts";
 import { encodeText } from "../../lib/bytes.ts";
+import { hasName } from "../../model/scopes.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { isListed } from "../topics.ts";
@@ -18,7 +19,7 @@ import {
   struct,
   withDefault,
 } from "../wire/fields.ts";
-import { codeOfGroup, confirmedGateOf, coversMembers, coversOf, gateOf, inTime } from "./shared.ts";
+import { codeOfGroup, confirmedGateOf, gateOf, groupOf, inTime } from "./shared.ts";
 
 /** Stored positions that one step of a listing passes. */
 const STEP_POSITIONS = 2000;
@@ -100,28 +101,25 @@ export const LIST_GROUPS = api({
     const names = await storedNames(call);
     if (call.broker !== broker) return { error: CODE.coordinatorLoading };
     const { kafkaGroups } = broker;
-    for (const name of kafkaGroups.names()) {
-      const isEmpty = kafkaGroups.group(name)?.state === "Empty";
-      if (isEmpty ? call.grant.isUnscoped : coversMembers(call, name)) names.add(name);
-    }
+    for (const name of kafkaGroups.names(call.grant.scope)) names.add(name);
     const [hasState, hasKind] = [filterOf(states), filterOf(kinds)];
     const groups = Array.from(names, (group) => ({
       group,
-      ...summaryOf(kafkaGroups.group(group)),
+      ...summaryOf(kafkaGroups.group(groupOf(call, group).id)),
     }));
     return { groups: groups.filter(({ state, kind }) => hasState(state) && hasKind(kind)) };
   },
 });
 
-function describe(call: Call, name: string) {
-  const gate =
-    gateOf(call, "read") ?? (coversMembers(call, name) ? undefined : "groupAuthorizationFailed");
+function describe(call: Call, given: string) {
+  const { id, name, scope, isCovered } = groupOf(call, given);
+  const gate = gateOf(call, "read") ?? (isCovered ? undefined : "groupAuthorizationFailed");
   if (gate !== undefined) return { error: codeOfGroup(gate) };
   const { kafkaGroups } = call.broker;
-  const group = kafkaGroups.group(name);
+  const group = kafkaGroups.group(id);
   if (
     group === undefined &&
-    !kafkaGroups.positions(name).some(({ topic }) => call.grant.covers(topic))
+    !kafkaGroups.positions(name).some(({ topic }) => hasName(scope, topic))
   )
     return { state: "Dead" };
   // As in Kafka, the members' bytes are shown only while they belong to one generation.
@@ -187,7 +185,7 @@ export const DELETE_GROUPS = api({
     const { reading } = call.serving;
     const remove = async (group: string): Promise<number> => {
       if (gate !== undefined) return codeOfGroup(gate);
-      const deleted = await inTime(call, call.broker.kafkaGroups.delete(group, coversOf(call)));
+      const deleted = await inTime(call, call.broker.kafkaGroups.delete(group, call.grant.scope));
       return deleted.ok ? CODE.none : codeOfGroup(deleted.error);
     };
     const groups = [];

@@ -17,7 +17,7 @@ import {
   until,
   withDefault,
 } from "../wire/fields.ts";
-import { callerOf, codeOfGroup, coversMembers, coversOf, gateOf, inTime } from "./shared.ts";
+import { callerOf, codeOfGroup, gateOf, groupOf, inTime } from "./shared.ts";
 
 const KEY_OF_GROUP = 0;
 const KEY_OF_TRANSACTION = 1;
@@ -125,7 +125,7 @@ export const JOIN_GROUP = api({
         clientId,
         clientHost,
       },
-      coversOf(call),
+      call.grant.scope,
     );
     // The group has its own copy. Joins that kept the memory of requests while they wait would shut the last members out.
     call.letNextBegin(0);
@@ -167,7 +167,7 @@ export const SYNC_GROUP = api({
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
     const synced = await call.broker.kafkaGroups.sync({
-      ...callerOf(request),
+      ...callerOf(call, request),
       protocolType: request.protocolType ?? undefined,
       protocol: request.protocol ?? undefined,
       assignments: request.assignments,
@@ -186,7 +186,7 @@ export const HEARTBEAT = api({
   reply: struct({ throttleMs: since(1, int32), error: int16 }),
   handle: (request, call) => ({
     error: codeOfGroup(
-      gateOf(call, "write") ?? call.broker.kafkaGroups.heartbeat(callerOf(request)),
+      gateOf(call, "write") ?? call.broker.kafkaGroups.heartbeat(callerOf(call, request)),
     ),
   }),
 });
@@ -217,20 +217,21 @@ export const LEAVE_GROUP = api({
   async handle({ group, memberId, members }, call) {
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
+    const named = call.version < 3 ? [{ memberId, instanceId: null }] : members;
+    const leaving = named.map((one) => {
+      const member = { memberId: one.memberId, instanceId: one.instanceId ?? undefined };
+      return { member, ...groupOf(call, group, { member }) };
+    });
     // Instance ids are no secret, unlike member ids.
-    if (members.some(({ instanceId }) => instanceId !== null) && !coversMembers(call, group))
+    if (leaving.some(({ member, isCovered }) => member.instanceId !== undefined && !isCovered))
       return { error: CODE.groupAuthorizationFailed };
-    const leave = (id: string, instanceId: string | null): number =>
-      codeOfGroup(
-        call.broker.kafkaGroups.leave(group, { memberId: id, instanceId: instanceId ?? undefined }),
-      );
+    const { kafkaGroups } = call.broker;
+    const errors = leaving.map(({ id, member }) => codeOfGroup(kafkaGroups.leave(id, member)));
     const reply =
       call.version < 3
-        ? { error: leave(memberId, null) }
-        : {
-            members: members.map((one) => ({ ...one, error: leave(one.memberId, one.instanceId) })),
-          };
-    const stored = await inTime(call, call.broker.kafkaGroups.stored(group));
+        ? { error: errors[0] ?? CODE.none }
+        : { members: members.map((one, i) => ({ ...one, error: errors[i] ?? CODE.none })) };
+    const stored = await inTime(call, kafkaGroups.stored(...new Set(leaving.map(({ id }) => id))));
     return stored.ok ? reply : { error: codeOfGroup(stored.error) };
   },
 });

@@ -1,7 +1,8 @@
 // The requests that store, read and delete the positions of a group.
 
-import type { GroupError, Position, TransactionError } from "../../broker/mod.ts";
+import type { FoundGroup, GroupError, Position, TransactionError } from "../../broker/mod.ts";
 import { fail, type Result } from "../../lib/result.ts";
+import { hasName } from "../../model/scopes.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { leaderEpochOf } from "../epochs.ts";
@@ -21,7 +22,7 @@ import {
   type ValueOf,
   withDefault,
 } from "../wire/fields.ts";
-import { callerOf, codeOfGroup, confirmedGateOf, gateOf, inTime } from "./shared.ts";
+import { callerOf, codeOfGroup, confirmedGateOf, gateOf, groupOf, inTime } from "./shared.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const NO_EPOCH = withDefault(-1, int32);
@@ -103,7 +104,10 @@ export const OFFSET_COMMIT = api({
       const error = gateOf(call, "write");
       if (error !== undefined) return fail(error);
       const positions = parts.map((part) => ({ ...part, metadata: part.metadata ?? NO_BYTES }));
-      const committed = await call.broker.kafkaGroups.commit(callerOf(request), positions);
+      const committed = await call.broker.kafkaGroups.commit(
+        callerOf(call, request, request.topics),
+        positions,
+      );
       if (committed.ok || call.version >= 9) return committed;
       return fail(BEFORE_VERSION_9[committed.error] ?? committed.error);
     }),
@@ -123,7 +127,7 @@ export const OFFSET_DELETE = api({
     const gate = await confirmedGateOf(call, "full");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
     const reply = await changeEach(call, topics, (places) =>
-      call.broker.kafkaGroups.deletePositions(group, places),
+      call.broker.kafkaGroups.deletePositions(groupOf(call, group).id, places),
     );
     return reply.error === CODE.none ? reply : { error: reply.error };
   },
@@ -154,10 +158,14 @@ const shownAt =
   });
 
 /** The positions of a group in the wanted partitions; with null, all that the client's token covers. */
-function positionsOf({ broker, grant }: Call, group: string, topics: ValueOf<typeof wanted>) {
+function positionsOf(
+  { broker, grant }: Call,
+  { name: group, scope }: FoundGroup,
+  topics: ValueOf<typeof wanted>,
+) {
   const shown = shownAt(leaderEpochOf(broker));
   if (topics === null) {
-    const all = broker.kafkaGroups.positions(group).filter(({ topic }) => grant.covers(topic));
+    const all = broker.kafkaGroups.positions(group).filter(({ topic }) => hasName(scope, topic));
     return Array.from(
       Map.groupBy(all.map(shown), ({ topic }) => topic),
       ([name, partitions]) => ({ name, partitions }),
@@ -179,8 +187,8 @@ function positionsOf({ broker, grant }: Call, group: string, topics: ValueOf<typ
 }
 
 /** Like `positionsOf`, but a position that a transaction may still move is an error, after which the client asks again. */
-function stablePositionsOf(call: Call, group: string, topics: ValueOf<typeof wanted>) {
-  const isUnstable = call.broker.kafkaTransactions.unstable(group);
+function stablePositionsOf(call: Call, group: FoundGroup, topics: ValueOf<typeof wanted>) {
+  const isUnstable = call.broker.kafkaTransactions.unstable(group.name);
   return positionsOf(call, group, topics).map(({ name, partitions }) => ({
     name,
     partitions: partitions.map((one) =>
@@ -230,12 +238,17 @@ export const OFFSET_FETCH = api({
     const asked =
       call.version < 8 ? [{ ...request, memberId: null, generation: -1 }] : request.groups;
     for (const { group, topics, memberId, generation } of asked) {
-      const caller = { group, generation, memberId: memberId ?? "", instanceId: undefined };
+      const caller = callerOf(call, {
+        group,
+        generation,
+        memberId: memberId ?? "",
+        instanceId: null,
+      });
       const refusal = gate || codeOfGroup(call.broker.kafkaGroups.readError(caller));
       const found =
         refusal !== CODE.none || replyBytes > REPLY_BYTES_MAX
           ? []
-          : await call.serving.reading.run(() => find(call, group, topics));
+          : await call.serving.reading.run(() => find(call, groupOf(call, group), topics));
       for (const { partitions } of found)
         for (const one of partitions)
           replyBytes += POSITION_BYTES + ("metadata" in one ? one.metadata.length : 0);

@@ -1,6 +1,6 @@
 // What the handlers of group requests share: their checks of scope and leadership, and the errors of the coordinator.
 
-import type { Caller, GroupError, TransactionError } from "../../broker/mod.ts";
+import type { Caller, FoundGroup, GroupError, Hints, TransactionError } from "../../broker/mod.ts";
 import type { Access } from "../../config/mod.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import type { Call } from "../api.ts";
@@ -17,11 +17,9 @@ export function codeOfGroup(error: TransactionError | undefined, knowsFenced = f
     : CODE[error ?? "none"];
 }
 
-/** Returns a function that tells whether the client's token covers a topic. Undefined stands for all topics. */
-export const coversOf =
-  ({ grant }: Call) =>
-  (topic: string | undefined): boolean =>
-    topic === undefined ? grant.isUnscoped : grant.covers(topic);
+/** The group that a client means by a name. Use it in the same turn. */
+export const groupOf = ({ broker, grant }: Call, name: string, hints?: Hints): FoundGroup =>
+  broker.kafkaGroups.find(name, grant.scope, hints);
 
 /** Why a request that needs a scope cannot be answered by this node. */
 export function gateOf({ grant, broker }: Call, access: Access): GroupError | undefined {
@@ -46,19 +44,13 @@ export async function inTime<T, Failure>(
   return ended.ok ? ended.value : fail("requestTimedOut");
 }
 
-/** Whether the client's token covers the topics of all members of a group. */
-export const coversMembers = (call: Call, group: string): boolean =>
-  [...(call.broker.kafkaGroups.group(group)?.topics() ?? [])].every(coversOf(call));
-
-/** The sender of a request, as the coordinator names it. */
-export const callerOf = ({
-  group,
-  generation,
-  memberId,
-  instanceId,
-}: Omit<Caller, "instanceId"> & { readonly instanceId: string | null }): Caller => ({
-  group,
-  generation,
-  memberId,
-  instanceId: instanceId ?? undefined,
-});
+/** The sender of a request, as the coordinator names it. @param topics Those whose positions it reads or changes. */
+export function callerOf(
+  call: Call,
+  request: Omit<Caller, "instanceId"> & { readonly instanceId: string | null },
+  topics?: readonly { readonly name: string }[] | null,
+): Caller {
+  const member = { memberId: request.memberId, instanceId: request.instanceId ?? undefined };
+  const { id } = groupOf(call, request.group, { member, topics: topics?.map(({ name }) => name) });
+  return { ...member, group: id, generation: request.generation };
+}

@@ -16,6 +16,7 @@ import {
 import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
 import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
 import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 
 const CLIENTS = 5;
@@ -48,6 +49,7 @@ class World {
     { ...BROKER_TUNING, emptyGroupMs: Infinity },
     {
       changed: () => undefined,
+      shares: new Shares(),
       hasPositions: () => true,
       catalog: { byName: () => undefined, byId: () => undefined, after: () => [] },
     },
@@ -72,7 +74,7 @@ class World {
     const image = this.group?.image();
     this.coordinator.end();
     expect(this.unanswered).toBe(0);
-    expect(this.coordinator.totals).toMatchObject({ members: 0, bytes: 0 });
+    expect(this.coordinator.totals.counts()).toMatchObject({ members: 0, bytes: 0 });
     if (image !== undefined)
       this.coordinator.restore({ ...image, topicId: 0, group: "g", isWhole: true }, this.#nowMs);
   }
@@ -95,7 +97,7 @@ class World {
   checkFences(): void {
     const { group } = this;
     const ids = group?.members().map(({ memberId }) => memberId) ?? [];
-    expect(this.coordinator.totals.members).toBeGreaterThanOrEqual(ids.length);
+    expect(this.coordinator.totals.counts().members).toBeGreaterThanOrEqual(ids.length);
     const instances = group?.members().flatMap(({ instanceId }) => instanceId ?? []) ?? [];
     expect(new Set(instances).size).toBe(instances.length);
     for (const { caller } of this.clients) {
@@ -211,13 +213,13 @@ test("a Kafka group answers each request once, fences old members, and settles w
       }
       expect(world.group?.state).toBe("Stable");
       expect(world.unanswered).toBe(0);
-      expect(world.coordinator.totals.members).toBe(CLIENTS);
+      expect(world.coordinator.totals.counts().members).toBe(CLIENTS);
       for (const { assignment, instanceId, memberId, topic } of world.clients)
         expect(assignment).toBe(`${world.group?.generation} ${instanceId ?? memberId} ${topic}`);
 
       world.pass(SESSION_MS);
       expect(world.group?.state).toBe("Empty");
-      expect(world.coordinator.totals).toMatchObject({ members: 0, bytes: 0 });
+      expect(world.coordinator.totals.counts()).toMatchObject({ members: 0, bytes: 0 });
       expect([...(world.group?.topics() ?? [])]).toEqual([]);
     }),
     { numRuns: 150 },

@@ -17,6 +17,7 @@ import {
 import { isPattern, searchTopics } from "../../../src/broker/groups/topic-patterns.ts";
 import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 
 const LONG_MS = 1e9;
@@ -60,14 +61,19 @@ class World {
 
   #create(): KafkaCoordinator {
     const tuning = { ...BROKER_TUNING, firstRebalanceMs: 0 };
-    const host = { changed: () => undefined, hasPositions: () => true, catalog: this.catalog };
+    const host = {
+      changed: () => undefined,
+      shares: new Shares(),
+      hasPositions: () => true,
+      catalog: this.catalog,
+    };
     return new KafkaCoordinator(tuning, host);
   }
 
   changeLeader(): void {
     const image = this.coordinator.group("g")?.image();
     this.coordinator.end();
-    expect(this.coordinator.totals).toMatchObject({ members: 0, bytes: 0 });
+    expect(this.coordinator.totals.counts()).toMatchObject({ members: 0, bytes: 0 });
     this.coordinator = this.#create();
     if (image)
       this.coordinator.restore({ ...image, topicId: 0, group: "g", isWhole: true }, this.nowMs);

@@ -1,3 +1,5 @@
+// Scopes as sets of topics, and their shares of a table.
+
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
 import { covers, hasName, overlap, scopeOf } from "../../../src/model/scopes.ts";

@@ -211,7 +211,15 @@ export class Transactors {
     const id = `txn-${number}`;
     const isVersionTwo =
       this.#world.ledger.featureLevel >= FEATURE.loggedTransactions && this.#prng.chance(0.5);
-    const sender = { id, scope: "", producerId: -1, epoch: -1, connectedMs: 0, isVersionTwo };
+    const sender = {
+      id,
+      scope: "",
+      scopeName: "",
+      producerId: -1,
+      epoch: -1,
+      connectedMs: 0,
+      isVersionTwo,
+    };
     const timeoutMs = this.#any([300, 60_000, 60_000]);
     const freshId = this.#freshId();
     const before = this.#clients[number]?.attempt ?? 0;

@@ -112,9 +112,15 @@ export async function member(client: KafkaClient, request: ReturnType<typeof joi
 }
 
 /** Commits a position in partition 0, and returns Kafka's error. */
-export async function commit(client: KafkaClient, sender: object, name: string, more = {}) {
+export async function commit(
+  client: KafkaClient,
+  sender: object,
+  name: string,
+  more = {},
+  version = 7,
+) {
   const topics = [{ name, partitions: [{ partition: 0, nextOffset: 0, ...more }] }];
-  const reply = await client.ask(OFFSET_COMMIT, { generation: -1, ...sender, topics }, 7);
+  const reply = await client.ask(OFFSET_COMMIT, { generation: -1, ...sender, topics }, version);
   return only(only(reply.topics).partitions).error;
 }
 

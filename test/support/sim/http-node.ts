@@ -80,7 +80,9 @@ export async function startHttpNode(
     findListener,
   });
   const clock = { wallMs: Date.now, monotonicMs: () => performance.now() };
+  let isStopped = false;
   const run = (step: "turn" | "tick") => (): void => {
+    if (isStopped) return;
     node.replica[step]();
     disk.completeAll();
   };
@@ -129,6 +131,7 @@ export async function startHttpNode(
   const stop = async (): Promise<void> => {
     await serving.stop([http]);
     clearInterval(tick);
+    isStopped = true;
   };
   return { url, broker, disk, http, serving, stop, [Symbol.asyncDispose]: stop };
 }

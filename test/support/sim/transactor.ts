@@ -25,7 +25,14 @@ export class SimTransactor {
   }
 
   get #sender() {
-    return { ...this.#run, id: this.#id, scope: "", connectedMs: 0, isVersionTwo: true };
+    return {
+      ...this.#run,
+      id: this.#id,
+      scope: "",
+      scopeName: "",
+      connectedMs: 0,
+      isVersionTwo: true,
+    };
   }
 
   #take(

@@ -4,7 +4,14 @@ import { expect, test } from "bun:test";
 import { NO_NOTE } from "../../../src/model/group-commands.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
-const NEW = { scope: "", producerId: 7, epoch: 0, connectedMs: Infinity, isVersionTwo: true };
+const NEW = {
+  scope: "",
+  scopeName: "",
+  producerId: 7,
+  epoch: 0,
+  connectedMs: Infinity,
+  isVersionTwo: true,
+};
 const callerOf = (group: string) => ({
   group,
   generation: -1,

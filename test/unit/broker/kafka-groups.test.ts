@@ -12,7 +12,7 @@ import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts
 
 const HOUR_MS = 3_600_000;
 const OUTSIDER: Caller = { group: "g", generation: -1, memberId: "", instanceId: undefined };
-const all = (): boolean => true;
+const all = "";
 
 const joining = (freshId: string, fields: Partial<JoinRequest> = {}): JoinRequest => ({
   ...OUTSIDER,
@@ -127,7 +127,7 @@ test("a group can be deleted as soon as its last session has ended, before the n
   expect(errorOf(node.wait(groups.delete("g", all)))).toBe("nonEmptyGroup");
   node.clock.pass(6000);
   expect(errorOf(node.wait(groups.delete("g", all)))).toBe("none");
-  expect(groups.names()).toEqual([]);
+  expect([...groups.names("")]).toEqual([]);
 });
 
 test("a static member that restarts keeps its assignment without a rebalance, and fences its former self", () => {
@@ -269,7 +269,7 @@ test("a group whose members only send heartbeats does not expire, and keeps its 
   expect(groups.positions("g")).toEqual(positions);
   idle(3);
   expect(groups.positions("g")).toEqual([]);
-  expect(groups.names()).toEqual([]);
+  expect([...groups.names("")]).toEqual([]);
 });
 
 test("a deposed leader sends waiting members elsewhere, and the next one has the positions and the unfinished rebalance", () => {

@@ -14,7 +14,14 @@ import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts
 
 const HOUR_MS = 3_600_000;
 const GRACE_MS = 600_000;
-const NEW = { scope: "", producerId: -1, epoch: -1, connectedMs: Infinity, isVersionTwo: false };
+const NEW = {
+  scope: "",
+  scopeName: "",
+  producerId: -1,
+  epoch: -1,
+  connectedMs: Infinity,
+  isVersionTwo: false,
+};
 
 const STATE = {
   timeMs: 2 ** 41,
@@ -78,7 +85,7 @@ test("beyond the limit the oldest ids go, also after a restart, but none that is
 
   await init(node, "a", "z");
 
-  const ids = node.broker.transactionViews.recent().map(({ id }) => id);
+  const ids = node.broker.transactionViews.recent(NEW).map(({ id }) => id);
   expect(ids).toEqual(["open", "z", "a", "b"]);
   expect(node.broker.kafkaTransactions.counts().evictedIds).toBe(2);
 });

@@ -10,6 +10,8 @@ const SEARCHED_SEEDS = 1000;
 const SYMPTOMS: Record<ListenerBug, RegExp> = {
   endless_redrive: /redrive.*(timeout|no answer)|spins|circles/,
   lease_settled_twice: /must be settled under only one lease/,
+  teams_share_groups: /Team|expect/,
+  teams_share_ids: /Team|expect/,
 };
 
 test("every drawn request gets an answer, and leaves nothing behind", () => {
@@ -22,6 +24,13 @@ test("every drawn request gets an answer, and leaves nothing behind", () => {
   expect(succeeded).toBeGreaterThan(20 * QUICK_SEEDS);
 }, 120_000);
 
+test("the requests of one team change nothing of another team that uses the same names", () => {
+  for (let seed = 1; seed <= QUICK_SEEDS; seed++) {
+    const { failure } = runListenerSeed(seed, { teams: true });
+    expect({ seed, failure }).toEqual({ seed, failure: undefined });
+  }
+}, 120_000);
+
 test("a seed repeats exactly, although the handlers use promises, clocks and timers", () => {
   const traces = (): unknown[] =>
     [1, 2, 3, 4, 5, 6].map((seed) => runListenerSeed(seed, { keepTrace: true }).lines);
@@ -31,12 +40,13 @@ test("a seed repeats exactly, although the handlers use promises, clocks and tim
 test.each(LISTENER_BUGS)(
   "the simulator finds the planted bug %s",
   (bug) => {
+    const teams = bug.startsWith("teams");
     let [seed, failure]: [number, unknown] = [0, undefined];
     while (failure === undefined && seed < SEARCHED_SEEDS)
-      ({ failure } = runListenerSeed(++seed, { bug }));
+      ({ failure } = runListenerSeed(++seed, { bug, teams }));
     if (process.env["SHOW_BUGS"] === "1") console.log(`${bug}: seed ${seed}: ${failure}`);
     expect(String(failure)).toMatch(SYMPTOMS[bug]);
-    expect(runListenerSeed(seed).failure).toBeUndefined();
+    expect(runListenerSeed(seed, { teams }).failure).toBeUndefined();
   },
   300_000,
 );

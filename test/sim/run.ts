@@ -3,6 +3,7 @@
 //   --seeds N [--from N]   many seeds; several processes can run different ranges at the same time
 //   --cluster              simulates a cluster instead of a single node
 //   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
+//   --teams                with --listeners: the requests are one team's, and must change nothing of another's
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
@@ -31,6 +32,7 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
     listeners: { type: "boolean", default: false },
+    teams: { type: "boolean", default: false },
     usage: { type: "boolean", default: false },
     plain: { type: "boolean", default: false },
     txn: { type: "boolean", default: false },
@@ -75,7 +77,7 @@ function chosenRun(name: string | undefined): Run {
 
 function listenerRun(name: string | undefined): Run {
   const bug = bugOf(LISTENER_BUGS, name);
-  return (seed, keepTrace) => runListenerSeed(seed, { bug, keepTrace });
+  return (seed, keepTrace) => runListenerSeed(seed, { bug, keepTrace, teams: values.teams });
 }
 
 function oneNodeRun(name: string | undefined): Run {
@@ -157,6 +159,7 @@ function report(result: SeedResult, withTrace: boolean): number {
   const names = [
     "usage",
     "listeners",
+    "teams",
     "cluster",
     "plain",
     "txn",

@@ -56,6 +56,8 @@ export class Clients {
   /** Set once the cluster has been whole for so long that a timeout means that something is stuck. */
   isCalm = false;
   wholeSinceMs = 0;
+  /** Undefined: `dev`. */
+  token: string | undefined;
   readonly #values: Values;
   readonly #loop: EventLoop;
   readonly #trace: Trace;
@@ -112,7 +114,7 @@ export class Clients {
       method,
       headers: {
         ...drawn.headers,
-        authorization: "Bearer dev",
+        authorization: `Bearer ${drawn.token ?? this.token ?? "dev"}`,
         "content-length": `${bytes.length}`,
       },
       signal: left.signal,
@@ -219,6 +221,7 @@ export class Clients {
       // The node logs it if a handler's error is the reason.
       closed: () => this.#drop(line, "the node closes the connection"),
     });
+    if (this.token !== undefined) connection.session.logIn(Buffer.from(`\0\0${this.token}`));
     const line: Line = { node, connection, waiting: [] };
     this.#lines.add(line);
     return line;

@@ -18,6 +18,8 @@ export interface HttpRequest {
   readonly body?: unknown;
   /** Set if the URL has every byte of the parameters percent-encoded. */
   readonly isEscaped?: boolean;
+  /** Replaces the token of the seed's clients. */
+  readonly token?: string;
 }
 
 /** The part of JSON Schema that the routes use. */

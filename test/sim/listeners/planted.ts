@@ -1,5 +1,7 @@
 // Planted bugs that only an odd request reveals. Each was once in the product.
 
+import { KafkaGroups } from "../../../src/broker/groups/kafka-groups.ts";
+import { KafkaTransactions } from "../../../src/broker/kafka/kafka-transactions.ts";
 import { Queues } from "../../../src/broker/queues/queues.ts";
 import { Redrive } from "../../../src/broker/queues/redrive.ts";
 import { Transactions } from "../../../src/broker/transactions.ts";
@@ -13,6 +15,10 @@ const BUGS = {
   endless_redrive: plantEndlessRedrive,
   /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
   lease_settled_twice: plantRepeatedSettlement,
+  /** A group's name means the same group for all teams. Only seeds with teams show this bug and the next. */
+  teams_share_groups: plantSharedGroups,
+  /** A transactional id belongs to the team that takes it first. */
+  teams_share_ids: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
 } as const;
 
 /** The name of a planted bug. */
@@ -80,5 +86,16 @@ function plantRepeatedSettlement(): (() => void)[] {
     }),
     // Without this, a node accepts the second settlement, because logs of version 0.2.0 can contain one.
     replace(QueueTable.prototype, { wasSettledBy: () => false }),
+  ];
+}
+
+function plantSharedGroups(): (() => void)[] {
+  const { find } = KafkaGroups.prototype;
+  return [
+    replace(KafkaGroups.prototype, {
+      find(name, scope, hints) {
+        return { ...find.call(this, name, scope, hints), id: name };
+      },
+    }),
   ];
 }

@@ -7,9 +7,13 @@ import { ListenerWorld } from "./world.ts";
 /** Runs one seed of the simulation. Never throws. */
 export function runListenerSeed(
   seed: number,
-  options: { readonly bug?: ListenerBug | undefined; readonly keepTrace?: boolean } = {},
+  options: {
+    readonly bug?: ListenerBug | undefined;
+    readonly keepTrace?: boolean;
+    readonly teams?: boolean;
+  } = {},
 ): SeedResult {
-  const world = new ListenerWorld(seed, options.keepTrace ?? false);
+  const world = new ListenerWorld(seed, options.keepTrace ?? false, options.teams);
   const { trace, clients } = world;
   const removals = options.bug === undefined ? [] : plant(options.bug);
   let failure: unknown;

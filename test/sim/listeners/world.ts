@@ -14,6 +14,7 @@ import { EventLoop } from "./event-loop.ts";
 import { drawHttp, type HttpRequest, kindsOfRoute } from "./http-requests.ts";
 import { drawKafka, kindsOfApi } from "./kafka-requests.ts";
 import { configOf, Listeners } from "./node.ts";
+import { settleTeam, TEAM_TOKENS } from "./other-team.ts";
 import { TOPICS, Values } from "./values.ts";
 
 const REQUESTS = 80;
@@ -24,6 +25,7 @@ const JUMPS_MS = [10_000, 130_000, 1_900_000, 1_900_000];
 const IDLE_WORK_MAX = 20;
 const IDLE_MS = 100;
 const CONFIGS = ["0", "1"].map((isOn) => configOf({ RF_AUTO_CREATE_TOPICS: isOn }));
+const TEAMS = configOf({ RF_BEARER_TOKENS: TEAM_TOKENS, RF_KAFKA_CONSUMER_SESSION_MS: "900000" });
 
 const deletion = (topic: string): HttpRequest => ({
   method: "DELETE",
@@ -45,14 +47,16 @@ export class ListenerWorld {
   readonly #changesMembers: boolean;
   #lagging: SimMember | undefined;
 
-  constructor(seed: number, keepTrace: boolean) {
+  /** @param hasTeams Whether the drawn requests are team B's, and must not change what team A has under the same names. */
+  constructor(seed: number, keepTrace: boolean, hasTeams = false) {
     this.#prng = new Prng(seed).fork("listeners");
     const values = new Values(this.#prng);
     this.#values = values;
     this.trace = new Trace(keepTrace);
     this.clients = new Clients(values, this.#loop, this.trace);
-    this.#config = values.pick(CONFIGS);
-    this.#changesMembers = this.#prng.chance(0.1);
+    this.#config = hasTeams ? TEAMS : values.pick(CONFIGS);
+    if (hasTeams) this.clients.token = "B";
+    this.#changesMembers = !hasTeams && this.#prng.chance(0.1);
     const options = {
       catchUpBytes: values.pick([1, 1, 2 ** 30]),
       latencyMsMax: values.pick([1, 2, 10]),
@@ -73,7 +77,8 @@ export class ListenerWorld {
       this.until(() => this.#leader()?.broker.featureLevel === FEATURE_LEVEL && this.#isInStep());
       waitFor(this, this.#furnish());
       this.#open();
-      this.#storm();
+      if (this.#config === TEAMS) this.#stormBesideTeam();
+      else this.#storm();
       this.#calm();
     } finally {
       for (const node of this.#listeners.values()) node.kill();
@@ -175,15 +180,39 @@ export class ListenerWorld {
   }
 
   /** Sends a few of the Kafka requests without whose replies the others of the seed's focus are all refused. */
-  #open(): void {
-    const api = ALL_APIS.find(({ name }) => name === OPENERS[this.#values.focus]);
+  #open(focus = this.#values.focus): void {
+    const api = ALL_APIS.find(({ name }) => name === OPENERS[focus]);
     for (let i = 0; api !== undefined && i < 4; i++) {
       this.clients.send(this.#target(1), drawKafka(this.#values, api));
       this.#pass(40);
     }
   }
 
-  #storm(): void {
+  /** Team B takes names first, or finds them taken. */
+  #stormBesideTeam(): void {
+    if (this.#prng.chance(0.5)) {
+      for (const focus of Object.keys(OPENERS)) this.#open(focus);
+      this.#storm(REQUESTS / 2);
+    }
+    this.#recover();
+    const judge = waitFor(
+      this,
+      settleTeam(this.#values, this.clients, () => this.#target(1)),
+    );
+    this.#storm();
+    this.#recover();
+    waitFor(this, judge());
+  }
+
+  /** Waits until all faults have ended, and one node has led for a while. */
+  #recover(): void {
+    const cluster = this.#cluster;
+    this.#pass(1000);
+    this.until(() => cluster.nodes.every(({ isUp, isDiskHeld }) => isUp && !isDiskHeld));
+    this.until(() => this.#isInStep() && this.#leader()?.broker.writeGate() === undefined);
+  }
+
+  #storm(requests = REQUESTS): void {
     const [prng, values] = [this.#prng, this.#values];
     const draw = this.#drawer();
     const faultShare = values.pick([0, 0.03, 0.06]);
@@ -195,7 +224,7 @@ export class ListenerWorld {
       const lagging = prng.chance(0.3) && this.#lagging && this.#listeners.get(this.#lagging);
       this.clients.send(lagging || this.#target(0.85), request, patienceMs);
     };
-    for (let sent = 0; sent < REQUESTS; sent++) {
+    for (let sent = 0; sent < requests; sent++) {
       if (prng.chance(faultShare)) this.#fault();
       if (prng.chance(0.03)) void this.#furnish();
       // Leases and sessions end, and a group that waits for more members begins.

@@ -544,9 +544,9 @@ export class Broker {
     return waitFor(this.replica, partitionKey(topicId, partition), offset, isThere, wake);
   }
 
-  /** Calls `wake` once, asynchronously, when any partition of a topic gets a new record or the topic was deleted. */
-  onAnyRecord(topicId: number, wake: () => void): () => void {
-    return this.replica.readers.add(topicRecordsKey(topicId), 0, wake);
+  /** Calls `wake` once, asynchronously, when a partition that is not 0 in `only` gets a new record, or the topic was deleted. */
+  onAnyRecord(topicId: number, wake: () => void, only?: Uint8Array): () => void {
+    return this.replica.readers.add(topicRecordsKey(topicId), 0, wake, only);
   }
 
   /** Calls `wake` once, asynchronously, when a topic with the given name may have been created. */

@@ -93,6 +93,7 @@ const settableShares = (config: MemorySettings) => ({
   replies: config.inflightBytesMax,
   idempotency_keys: config.idempotencyKeysMax * IDEMPOTENCY_KEY_BYTES,
   kafka_input: config.kafka === undefined ? 0 : kafkaInputBytes(config.inflightBytesMax),
+  kafka_waiting: config.kafka === undefined ? 0 : kafkaInputBytes(config.inflightBytesMax),
   bucket: config.bucket?.memoryBytes ?? 0,
   tail_buffer: TAIL_BUFFER_BYTES,
   read_buffers: READ_BUFFER_BYTES,

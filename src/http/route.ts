@@ -8,10 +8,12 @@ import { fail, type Result, succeed } from "../lib/result.ts";
 import { ColdFailure } from "../model/cold-reads.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import {
+  type Account,
   type Grant,
   namespaceRefusal,
   Overtaken,
   refusalOf,
+  scopeOfGrant,
   topicRefusal,
 } from "../serving/mod.ts";
 import { readBody } from "./body/read-body.ts";
@@ -114,6 +116,12 @@ export const grantOf = (
   { authority }: Pick<RouteServices, "authority">,
   { headers }: Request,
 ): Grant | undefined => authority.grant(headers.get("authorization"));
+
+/** The account for the body of a request that no route has admitted. */
+export const accountOf = (
+  services: Pick<RouteServices, "authority" | "admission">,
+  request: Request,
+): Account => services.admission.of(scopeOfGrant(grantOf(services, request)));
 
 /**
  * The permissions of a short-lived token in the URL of a stream. Browsers cannot send headers with `EventSource`. Other tokens
@@ -298,14 +306,16 @@ export async function withJson<Body>(
 ): Promise<Outcome> {
   const collected = call.doc.isLenient === true ? warningsFor(call.request) : succeed(undefined);
   if (!collected.ok) return collected;
+  const account = services.admission.of(scopeOfGrant(call.grant));
   const held = await readBody(
     services,
     call.request,
+    account,
     Math.min(jsonLimitsOf(schema).bytes, services.config.bodyBytesMax),
   );
   if (!held.ok) return held;
   const { bytes, reserved } = held.value;
-  const { admission, forwarder } = services;
+  const { forwarder } = services;
   const body = checkJson(schema, bytes, parse, collected.value);
   const warnings = [...(collected.value ?? []), ...(body.ok ? repeatedMembers(bytes) : [])];
   const answer = async (): Promise<Outcome> => {
@@ -315,7 +325,7 @@ export async function withJson<Body>(
     return warnings.length === 0 || isWarnedByHandler ? outcome : warned(outcome, warnings);
   };
   if (forwarder?.takes(call.request) !== true) {
-    admission.release(reserved);
+    account.release(reserved);
     return answer();
   }
   // Keep the body in case the request must be forwarded to the leader. Its memory stays reserved until then.
@@ -323,6 +333,6 @@ export async function withJson<Body>(
   try {
     return await answer();
   } finally {
-    admission.release(reserved);
+    account.release(reserved);
   }
 }

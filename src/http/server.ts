@@ -9,6 +9,7 @@ import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
 import { ErrorReplies } from "./errors.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { listen, MOVED_ON_MS, type ServedTls, sendOn, stopServers } from "./listen.ts";
+import { accountOf } from "./route.ts";
 import { allRoutes } from "./routes.ts";
 import type { HttpServices } from "./services.ts";
 import { HttpStats } from "./stats.ts";
@@ -80,20 +81,20 @@ export class HttpServer implements NodeListener {
       get authority() {
         return serving.authority;
       },
-      forwarder: cluster && new Forwarder(config, { ...forwarding, broker: () => serving.broker }),
+      forwarder:
+        cluster &&
+        new Forwarder(config, {
+          ...forwarding,
+          broker: () => serving.broker,
+          accountOf: (request) => accountOf(serving, request),
+        }),
       stats: new HttpStats(trace ?? new LoopTrace()),
-      waiters: new Waiters({ admission, alarms, errors, completions }),
+      waiters: new Waiters({ shares: serving.shares, alarms, errors, completions }),
       keepOpen: (request) => {
         if (this.#threads?.keepOpen(request) !== true) this.#first?.timeout(request, 0);
       },
     };
-    if (config.httpThreads === 0) return;
-    const threads = new HttpThreads(config);
-    this.#threads = threads;
-    admission.sharing = {
-      others: () => threads.bytesInFlight,
-      changed: (bytes) => threads.setBytesInFlight(bytes),
-    };
+    if (config.httpThreads > 0) this.#threads = new HttpThreads(config);
   }
 
   /** Call it regularly: it starts the HTTP threads when they are needed, and tells them whether this node accepts writes. */
@@ -120,11 +121,11 @@ export class HttpServer implements NodeListener {
       tailReaders: longPolls.streams,
       longPolls: longPolls.polls,
       /** Number of queries and joins that are running. */
-      streams: stats.streams,
+      streams: services.runningQueries.total,
       queries: services.queries.counts,
       waitingWrites: services.completions.waitingWrites + services.deadlines.size,
       /** Bytes of request bodies in flight, on all threads. */
-      inflightBytes: services.admission.bytes + (threads?.bytesInFlight ?? 0),
+      inflightBytes: services.admission.bytes,
       /** Bytes of replies that clients have not read yet. */
       replyBytes: replyMemory.bytes,
       /** Number of slow clients that were disconnected to free memory for the replies to other clients. */

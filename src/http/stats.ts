@@ -69,8 +69,6 @@ export class RouteStats extends RouteCounts {
 /** All HTTP counters. Metrics read them at each scrape. */
 export class HttpStats {
   readonly #routes = new Map<string, RouteStats>();
-  /** Number of running queries and joins. */
-  streams = 0;
   readonly #trace: LoopTrace;
   readonly #memoryOf: (method: string, path: string) => Float64Array | undefined;
 

@@ -8,8 +8,10 @@ import { type Config, limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { type Ack, isRepeat, SYNCED } from "../model/produce.ts";
-import type { Admission, Alarms, Completions, TopicTraffic, WriteOwner } from "../serving/mod.ts";
-import { notConfirmed, WAITER_BITS } from "../serving/mod.ts";
+import type { Scope } from "../model/scopes.ts";
+import { RESERVED_PART, type Shares } from "../model/shares.ts";
+import type { Account, Alarms, Completions, TopicTraffic, WriteOwner } from "../serving/mod.ts";
+import { Budget, notConfirmed, overloaded, WAITER_BITS } from "../serving/mod.ts";
 import type { ErrorReplies } from "./errors.ts";
 import { type ReplyMaker, singleReply } from "./reply/replies.ts";
 import { warningsMember } from "./reply/warnings.ts";
@@ -20,7 +22,7 @@ const SLOT_BITS = 17;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
 const GENERATION_MASK = (1 << (WAITER_BITS - SLOT_BITS)) - 1;
 
-assert(limits.WAITERS_MAX <= SLOT_MASK, "Every slot must have a number");
+assert(limits.WAITERS_MAX * (1 + RESERVED_PART) <= SLOT_MASK, "Every slot must have a number");
 
 /** The table slot in the id of a waiting write: a number below the limit of waiting writes. */
 export const slotOf = (waiter: number): number => waiter & SLOT_MASK;
@@ -38,7 +40,8 @@ export class Waiters implements WriteOwner {
   submittedMs = 0;
   /** Maximum number of writes that may wait for their outcome on this thread. */
   readonly waitersMax: number;
-  readonly #admission: Admission;
+  readonly #budget: Budget;
+  readonly #accounts: Account[] = [];
   readonly #alarms: Alarms;
   readonly #errors: ErrorReplies;
   readonly #resolves: (Resolve | undefined)[] = [];
@@ -72,11 +75,10 @@ export class Waiters implements WriteOwner {
   /** Table slots of writes whose client already has a reply, for example a timeout, but whose outcome the broker will still report. Oldest first. */
   readonly #abandoned = new Set<number>();
   readonly #ownerBits: number;
-  #open = 0;
   #isSweeping = false;
 
   constructor(services: {
-    readonly admission: Admission;
+    readonly shares: Shares;
     readonly alarms: Alarms;
     readonly errors: ErrorReplies;
     /** Limit of waiting writes on this thread. Undefined: all writes of the node wait on this thread. */
@@ -86,19 +88,26 @@ export class Waiters implements WriteOwner {
   }) {
     this.waitersMax = services.waitersMax ?? limits.WAITERS_MAX;
     this.#ownerBits = services.completions?.register(this) ?? 0;
-    this.#admission = services.admission;
+    this.#budget = new Budget(services.shares, { name: "waiting_writes", max: this.waitersMax });
     this.#alarms = services.alarms;
     this.#errors = services.errors;
   }
 
   /** Number of write requests whose outcome is not known yet. */
   get waitingWrites(): number {
-    return this.#open;
+    return this.#budget.total;
   }
 
-  /** Whether the table of waiting writes has a slot for another write. */
-  get hasRoom(): boolean {
-    return this.#open < this.waitersMax;
+  /** The refusal when the table has no slot for another write of a scope. */
+  refusalOf(scope: Scope): Refusal | undefined {
+    const { limit, total } = this.#budget;
+    if (total < this.waitersMax || (total < SLOT_MASK && limit.fits(scope))) return undefined;
+    return overloaded(limit, scope, `More than ${this.waitersMax} writes wait`);
+  }
+
+  /** The account of the memory that a slot holds. */
+  accountOf(slot: number): Account {
+    return this.#accounts[slot] as Account;
   }
 
   /**
@@ -109,12 +118,13 @@ export class Waiters implements WriteOwner {
     request: Request,
     stats: RouteStats,
     startedNs: number,
+    account: Account,
     reserved: number,
     timeoutMs: number,
   ): number {
-    assert(this.hasRoom, "A slot must be opened only when there is room");
     const slot = this.#free.pop() ?? this.#another();
-    this.#open += 1;
+    this.#budget.add(account.scope, 1);
+    this.#accounts[slot] = account;
     this.#resolves[slot] = undefined;
     this.#requests[slot] = request;
     this.#stats[slot] = stats;
@@ -142,7 +152,8 @@ export class Waiters implements WriteOwner {
    */
   #another(): number {
     const slot = this.#resolves.length;
-    if (slot < this.waitersMax) {
+    if (slot < this.waitersMax || this.#abandoned.size === 0) {
+      assert(slot < SLOT_MASK, "A slot must be opened only when there is room");
       this.#generations[slot] = 0;
       return slot;
     }
@@ -346,13 +357,14 @@ export class Waiters implements WriteOwner {
   }
 
   #letGo(slot: number): void {
-    this.#admission.release(this.#reserved[slot] as number);
+    const account = this.accountOf(slot);
+    account.release(this.#reserved[slot] as number);
     this.#reserved[slot] = 0;
     this.#deadlines[slot] = 0;
     this.#stats[slot] = undefined;
     this.#traffic[slot] = undefined;
     this.#requests[slot] = undefined;
-    this.#open -= 1;
+    this.#budget.add(account.scope, -1);
   }
 
   /** Answers the waiting writes that have timed out. The scan reads only numbers: 100,000 slots take 0.1 ms. */
@@ -364,7 +376,7 @@ export class Waiters implements WriteOwner {
       this.#deadlines[slot] = 0;
       this.#expire(slot);
     }
-    this.#isSweeping = this.#open > 0;
+    this.#isSweeping = this.#budget.total > 0;
     return this.#isSweeping;
   };
 

@@ -4,7 +4,7 @@
 
 import { limits } from "../config/mod.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import { type Grant, refusalOf, tooLarge } from "../serving/mod.ts";
+import { type Grant, refusalOf, scopeOfGrant, tooLarge } from "../serving/mod.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
   askForBody,
@@ -84,19 +84,20 @@ class Writes {
     if (packing?.ok === false) return this.#refuse(packing.error, request, startedNs);
     // The size of a compressed request body is known only after decompression.
     const declared = packing?.value === undefined ? length : -1;
-    if (!waiters.hasRoom) {
-      return this.#refuse(
-        refuse("overloaded", `More than ${waiters.waitersMax} writes wait`),
-        request,
-        startedNs,
-      );
-    }
+    const account = admission.of(scopeOfGrant(grant));
+    const crowded = waiters.refusalOf(account.scope);
+    if (crowded !== undefined) return this.#refuse(crowded, request, startedNs);
     const reserved = Math.max(declared, 0);
-    if (!admission.reserve(reserved)) {
-      return this.#refuse(admission.overloaded(), request, startedNs);
-    }
+    if (!account.reserve(reserved)) return this.#refuse(account.overloaded(), request, startedNs);
     askForBody(this.#services, request);
-    const slot = waiters.open(request, this.#stats, startedNs, reserved, limits.BODY_DEADLINE_MS);
+    const slot = waiters.open(
+      request,
+      this.#stats,
+      startedNs,
+      account,
+      reserved,
+      limits.BODY_DEADLINE_MS,
+    );
     const reply = waiters.reply(slot);
     const gone = (error: unknown): void => this.#gone(slot, error);
     if (declared < 0) this.#readUndeclared(slot, request, params, grant, packing?.value);
@@ -129,8 +130,8 @@ class Writes {
     grant: Grant | undefined,
     packing: Packing | undefined,
   ): void {
-    const { admission, waiters } = this.#services;
-    readPieces(request, admission, this.#bodyBytesMax(params), packing).then(
+    const { waiters } = this.#services;
+    readPieces(request, waiters.accountOf(slot), this.#bodyBytesMax(params), packing).then(
       (held) => {
         if (!held.ok) {
           waiters.refuse(slot, held.error);
@@ -150,13 +151,13 @@ class Writes {
     grant: Grant | undefined,
     body: Uint8Array,
   ): void {
-    const { admission, waiters } = this.#services;
+    const { waiters } = this.#services;
     const packing = this.#handler.isForFiles === true ? packingIn(body) : undefined;
     if (packing === undefined) {
       this.#take(slot, request, params, grant, body);
       return;
     }
-    unpackBody(body, admission, this.#handler.bodyBytesMax, packing).then(
+    unpackBody(body, waiters.accountOf(slot), this.#handler.bodyBytesMax, packing).then(
       (held) => {
         if (held.ok) waiters.hold(slot, held.value.reserved);
         if (held.ok) this.#take(slot, request, params, grant, held.value.bytes);

@@ -37,6 +37,13 @@ export interface ConnectionCall extends Call {
   readonly isClosed: boolean;
   /** The request's bytes are no longer needed, and the next Produce may begin while its batches wait for the log. */
   letNextBegin(batches: number): void;
+  /**
+   * The request keeps only `bytes` from here on, which count as memory of waiting requests.
+   * @returns false if its scope has no room for them. Then it should not wait.
+   */
+  keep(bytes: number): boolean;
+  /** The connection begins its next request only after `ms`. */
+  rest(ms: number): void;
   /** Ends a request whose handler has returned `ANSWERS_ITSELF`. */
   answer(reply: unknown): void;
   /** Closes the connection because of an error. */

@@ -3,14 +3,17 @@
 
 import type { Socket } from "bun";
 import { limits } from "../config/mod.ts";
-import type { Held } from "../serving/mod.ts";
+import { ALL_TOPICS, type Scope } from "../model/scopes.ts";
+import type { Account, Budget, Held } from "../serving/mod.ts";
 import { ANSWERS_ITSELF } from "./api.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
 import { Input } from "./input.ts";
+import { Pace } from "./pace.ts";
 import { PRODUCE } from "./produce.ts";
 import { decodeRequest, encodeReply } from "./protocol.ts";
 import type { RequestMemory } from "./request-memory.ts";
+import type { Seats } from "./seats.ts";
 import { Session, WRONG_PASSWORD } from "./session.ts";
 import { Dismissed } from "./stats.ts";
 import * as tuning from "./tuning.ts";
@@ -20,6 +23,9 @@ import { WireWriter } from "./wire/writer.ts";
 /** What a connection tells its listener. */
 export interface Owner extends Shared {
   readonly memory: RequestMemory;
+  /** The memory of requests that have begun and wait. */
+  readonly kept: Budget;
+  readonly seats: Seats;
   /** The connection's next request waits for something that all share. `pump` should be called when that may have changed. */
   wait(connection: Connection): void;
   /** The connection has replies to send. `flush` should be called soon. */
@@ -49,6 +55,9 @@ export class Connection implements Line {
   readonly shared: Owner;
   readonly session: Session;
   readonly clientHost: string;
+  /** The scope for which the connection and its memory count. */
+  scope: Scope = ALL_TOPICS;
+  #hasSeat = false;
   readonly #socket: Socket<unknown>;
   readonly #input = new Input();
   readonly #exchanges: Exchange[] = [];
@@ -59,11 +68,12 @@ export class Connection implements Line {
   #batches = 0;
   #parkedBytes = 0;
   /** Memory that is reserved for the next or the running request. */
-  #reserved = 0;
+  #reserved: { readonly account: Account; readonly bytes: number } | undefined;
+  /** What the running request keeps while it waits. */
+  #keptBytes = 0;
   /** How far the next request has come on its way in. */
   #stage: "new" | "counted" | "admitted" = "new";
-  #throttledSinceMs = 0;
-  #throttleMs = 0;
+  readonly #pace = new Pace();
   #unsent: { bytes: Uint8Array; readonly held: Held } | undefined;
   /** `leaving`: no more requests begin. `gone`: the client has closed, but its last requests are still carried out. */
   #state: "open" | "leaving" | "gone" | "closed" = "open";
@@ -104,6 +114,7 @@ export class Connection implements Line {
     if (this.#isPumping || this.#state === "closed") return;
     this.#isPumping = true;
     try {
+      this.#sitDown();
       while (this.#isFree() && this.#admit()) this.#begin();
       // A connection that cannot use its turn must not hold up the line.
       if (!this.#isFree()) this.shared.memory.leave(this);
@@ -116,6 +127,17 @@ export class Connection implements Line {
     const isDone = this.#exchanges.length === 0 && this.#unsent === undefined;
     if (isDone && (this.#state === "leaving" || (this.#state === "gone" && !this.#input.isWhole)))
       this.close();
+  }
+
+  /** Counts the connection for the scope of its token, which a login changes. Throws `Dismissed`. */
+  #sitDown(): void {
+    const scope = this.session.scope;
+    if (scope === undefined || (this.#hasSeat && scope === this.scope)) return;
+    this.shared.seats.take(this, scope);
+    this.shared.parked(this, 0, this.#parkedBytes);
+    this.#parkedBytes = 0;
+    this.#hasSeat = true;
+    this.scope = scope;
   }
 
   #isFree(): boolean {
@@ -139,22 +161,24 @@ export class Connection implements Line {
     if (key === undefined) return false;
     if (!isProduce && this.#exchanges.length > 0) return false;
     if (this.#stage === "new") {
-      if ((isProduce || key === FETCH.key) && !this.#passesRateLimit()) return this.#wait();
+      const limiter = this.session.grant?.limiter;
+      if (!this.#pace.passes(limiter, isProduce || key === FETCH.key)) return this.#wait();
       this.#stage = "counted";
     }
     if (this.#stage === "counted") {
       if (size > tuning.SMALL_REQUEST_BYTES) {
         const { admission } = serving;
         const bytes = isProduce ? size : Math.min(admission.bytesMax, size * tuning.DECODED_FACTOR);
-        if (!memory.reserve(this, bytes)) return this.#wait();
-        this.#reserved = bytes;
+        const account = admission.of(this.scope);
+        if (!memory.reserve(this, account, bytes)) return this.#wait();
+        this.#reserved = { account, bytes };
         this.#hasMoved = true;
         input.collect();
       }
       this.#stage = "admitted";
     }
     if (!input.isWhole) return false;
-    return isProduce && writes.isBehind ? this.#wait() : true;
+    return isProduce && writes.isBehindFor(this.scope) ? this.#wait() : true;
   }
 
   #checkSize(size: number, mayBeProduce: boolean): void {
@@ -175,20 +199,6 @@ export class Connection implements Line {
     throw new Dismissed("too_large", `A request has ${size} bytes: ${limit}`);
   }
 
-  #passesRateLimit(): boolean {
-    const limiter = this.session.grant?.limiter;
-    if (limiter === undefined) return true;
-    const nowMs = Date.now();
-    if (limiter.take(nowMs) > 0) {
-      this.#throttledSinceMs ||= nowMs;
-      return false;
-    }
-    const waitedMs = this.#throttledSinceMs === 0 ? 0 : nowMs - this.#throttledSinceMs;
-    this.#throttleMs = Math.max(0, Math.min(waitedMs, tuning.STALL_MS));
-    this.#throttledSinceMs = 0;
-    return true;
-  }
-
   #wait(): false {
     this.shared.wait(this);
     return false;
@@ -204,6 +214,7 @@ export class Connection implements Line {
       this.#release();
       if (!session.logIn(reader.bytes(size)))
         throw new Dismissed("unauthenticated", WRONG_PASSWORD);
+      this.#sitDown();
       this.#send(EMPTY_FRAME);
       return;
     }
@@ -215,17 +226,34 @@ export class Connection implements Line {
         "unauthenticated",
         `${api.name} needs SASL PLAIN with a valid token as the password`,
       );
-    const exchange = new Exchange(this, decoded, grant, this.#throttleMs);
+    const exchange = new Exchange(this, decoded, grant, this.#pace.waitedMs);
     this.#clientId = decoded.clientId;
-    this.#throttleMs = 0;
     this.#running = exchange;
     this.#exchanges.push(exchange);
     shared.stats.countRequest(api.name);
     const reply = api.handle(decoded.request, exchange);
     if (reply !== ANSWERS_ITSELF) awaitReply(exchange, reply);
+    if (api.isOpen === true) this.#sitDown();
+    else if (!isProduce && this.#reserved !== undefined) this.keep(this.#reserved.bytes);
+  }
+
+  keep(bytes: number): boolean {
+    const { kept } = this.shared;
+    const more = bytes - this.#keptBytes;
+    if (this.isClosed || (more > 0 && !kept.limit.fits(this.scope, more))) return false;
+    this.#release();
+    this.#keptBytes = bytes;
+    kept.add(this.scope, bytes);
+    return true;
+  }
+
+  rest(ms: number): void {
+    this.#pace.rest(ms);
   }
 
   answered(exchange: Exchange): void {
+    if (exchange.dialect.api !== PRODUCE)
+      this.#pace.answered(exchange.dialect.api.name, exchange.reply);
     if (this.#exchanges[0] === exchange) this.shared.flushSoon(this);
   }
 
@@ -239,8 +267,11 @@ export class Connection implements Line {
   }
 
   #release(): void {
-    if (this.#reserved > 0) this.shared.memory.release(this.#reserved);
-    this.#reserved = 0;
+    const { memory, kept } = this.shared;
+    if (this.#reserved !== undefined) memory.release(this.#reserved.account, this.#reserved.bytes);
+    if (this.#keptBytes > 0) kept.add(this.scope, -this.#keptBytes);
+    this.#reserved = undefined;
+    this.#keptBytes = 0;
   }
 
   /** Sends the replies that are ready, and goes on with the requests that waited for them. */
@@ -270,7 +301,7 @@ export class Connection implements Line {
     this.#hasMoved = true;
     const sent = Math.max(0, this.#socket.write(bytes));
     if (sent === bytes.length || (this.#state !== "open" && this.#state !== "leaving")) return;
-    const held = this.shared.serving.replyMemory.hold(bytes.length - sent, () =>
+    const held = this.shared.serving.replyMemory.hold(this.scope, bytes.length - sent, () =>
       this.close(new Dismissed("too_slow", "The client does not read, and others need the memory")),
     );
     this.#unsent = { bytes: new Uint8Array(bytes.subarray(sent)), held };
@@ -352,7 +383,7 @@ export class Connection implements Line {
       return new Dismissed("too_slow", "The client does not read its reply");
     if (
       this.#stage === "admitted" &&
-      this.#reserved > 0 &&
+      this.#reserved !== undefined &&
       !this.#input.isWhole &&
       stillMs > limits.BODY_DEADLINE_MS
     )
@@ -369,6 +400,7 @@ export class Connection implements Line {
     this.#abort?.abort();
     this.#release();
     this.shared.memory.leave(this);
+    this.shared.seats.leave(this);
     this.#dropUnsent();
     this.#input.clear();
     this.#exchanges.length = 0;

@@ -25,6 +25,8 @@ export interface Line {
   readonly signal: AbortSignal;
   readonly isClosed: boolean;
   letNextBegin(exchange: Exchange, batches: number): void;
+  keep(bytes: number): boolean;
+  rest(ms: number): void;
   answered(exchange: Exchange): void;
   hangUp(): void;
   close(error: unknown): void;
@@ -100,6 +102,14 @@ export class Exchange implements ConnectionCall {
 
   letNextBegin(batches: number): void {
     this.#line.letNextBegin(this, batches);
+  }
+
+  keep(bytes: number): boolean {
+    return this.#line.keep(bytes);
+  }
+
+  rest(ms: number): void {
+    this.#line.rest(ms);
   }
 
   answer(reply: unknown): void {

@@ -3,11 +3,12 @@
 import { limits } from "../config/mod.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 import { type HeldTopic, Overtaken } from "../serving/mod.ts";
-import type { Call } from "./api.ts";
+import type { Call, ConnectionCall } from "./api.ts";
 import { AT } from "./batches/layout.ts";
 import { CODE } from "./codes.ts";
 import type { Located } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
+import { REST_MS } from "./tuning.ts";
 
 /** A partition of a request, as the node's state has it now. */
 export interface Wanted extends Located {
@@ -24,20 +25,24 @@ export type Found = Wanted & { readonly topic: HeldTopic };
 /** Whether this node can read a partition. */
 export const isFound = (one: Wanted): one is Found => one.error === CODE.none;
 
-/** With more partitions, a waiting fetch listens to their topics: that wakes it more often, and takes less memory. */
-const WATCHED_PARTITIONS_MAX = 256;
+/** With more partitions, a waiting fetch gives each topic a byte per partition. That takes less memory, but each write looks at it. */
+const WATCHED_PARTITIONS_MAX = 32;
+/** The memory of the wait for one partition. */
+const WATCH_BYTES = 256;
 /** The bytes of a record in a batch besides its key, value and headers, at least. */
 const RECORD_BYTES_MIN = 7;
 
 /**
  * Waits until a request has an error or `minBytes` of records, or until `untilMs`, a `performance.now()`.
  * @param look Finds the request's partitions.
+ * @param keptBytes The memory of the request. If there is no room for it, it does not wait.
  */
 export async function waitForBytes(
-  call: Call,
+  call: ConnectionCall,
   look: () => Wanted[],
   minBytes: number,
   untilMs: number,
+  keptBytes: number,
 ): Promise<Wanted[]> {
   const { longPolls, lifecycle } = call.serving;
   /** For each partition, the offset up to which its records are counted in `missing`. */
@@ -60,8 +65,14 @@ export async function waitForBytes(
     }
     // Records may have come during the count.
     if (hasCounted) continue;
-    const waited = await longPolls.wait(call.signal, leftMs, (wake) => watch(call, wanted, wake));
-    if (!waited.ok) return wanted;
+    const watch = watchOf(call, wanted);
+    const { scope } = call.grant;
+    // The partitions as they are now take more memory than the request, and are found anew after the wait.
+    wanted.length = 0;
+    const hasRoom = call.keep(keptBytes + watch.bytes);
+    if (hasRoom && (await longPolls.wait(scope, call.signal, leftMs, watch.begin)).ok) continue;
+    call.rest(Math.min(leftMs, REST_MS));
+    return look();
   }
 }
 
@@ -96,13 +107,33 @@ async function bytesFrom(call: Call, one: Found, from: number, enough: number): 
   return bytes;
 }
 
-/** Calls `wake` when a partition gets a record. Returns a function that cancels the call. */
-function watch({ broker }: Call, wanted: readonly Found[], wake: () => void): () => void {
-  const cancels =
-    wanted.length <= WATCHED_PARTITIONS_MAX
-      ? wanted.map((one) => one.topic.onRecords(one.index, one.nextOffset, wake))
-      : [...new Set(wanted.map(({ topic }) => topic.id))].map((id) => broker.onAnyRecord(id, wake));
-  return () => {
-    for (const cancel of cancels) cancel();
+type Subscribe = (wake: () => void) => () => void;
+
+/** `begin` calls `wake` when one of the partitions gets a record, and returns a function that cancels the call. `bytes` is its memory. */
+function watchOf({ broker }: Call, wanted: readonly Found[]): { bytes: number; begin: Subscribe } {
+  const all: Subscribe[] = [];
+  let bytes = 0;
+  if (wanted.length <= WATCHED_PARTITIONS_MAX)
+    for (const { topic, index, nextOffset } of wanted)
+      all.push((wake) => topic.onRecords(index, nextOffset, wake));
+  else
+    for (const [id, own] of Map.groupBy(wanted, ({ topic }) => topic.id)) {
+      const partitions = new Uint8Array(own[0]?.topic.partitions ?? 0);
+      for (const { index } of own) partitions[index] = 1;
+      bytes += partitions.length;
+      all.push(onTopic(broker, id, partitions));
+    }
+  const begin: Subscribe = (wake) => {
+    const cancels = all.map((subscribe) => subscribe(wake));
+    return () => {
+      for (const cancel of cancels) cancel();
+    };
   };
+  return { bytes: bytes + all.length * WATCH_BYTES, begin };
 }
+
+/** A closure inside the loop would keep the loop's partitions in memory. */
+const onTopic =
+  (broker: Call["broker"], id: number, partitions: Uint8Array): Subscribe =>
+  (wake) =>
+    broker.onAnyRecord(id, wake, partitions);

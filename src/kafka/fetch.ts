@@ -10,6 +10,7 @@ import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
 import { type Found, isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
 import { confirmLead, failed, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
+import * as tuning from "./tuning.ts";
 import {
   bytes,
   type Given,
@@ -65,7 +66,8 @@ const PARTITION = struct({
   records: withDefault(new Uint8Array(0), nullable(bytes)),
 });
 
-type Request = ValueOf<typeof REQUEST>;
+/** What a Fetch keeps of its request. */
+type Request = Pick<ValueOf<typeof REQUEST>, "waitMs" | "minBytes" | "maxBytes" | "topics">;
 type PartitionReply = Given<ValueOf<typeof PARTITION>>;
 
 /** A reply may take one of this many shares of the free memory for replies. */
@@ -111,7 +113,7 @@ function lookFor(call: Call, request: Request): () => Wanted[] {
   const first: (HeldTopic | undefined)[] = [];
   return () =>
     wantedOf(call, request).map((one, i) => {
-      first[i] ??= one.topic;
+      first[i] ??= one.topic?.id === first[i - 1]?.id ? first[i - 1] : one.topic;
       const refusal = one.topic && first[i]?.refusal;
       return refusal === undefined ? one : { ...one, ...failed(codeOf(refusal)), count: 0 };
     });
@@ -133,13 +135,11 @@ class Page {
     this.#call = call;
     this.#cold = cold;
     const { replyMemory } = call.serving;
+    const { scope } = call.grant;
     // Replies get smaller as memory gets scarce, so that a few clients that do not read cannot take all of it.
-    const share = Math.max(
-      limits.CONSUME_STEP_BYTES,
-      (replyMemory.bytesMax - replyMemory.bytes) / FREE_SHARES,
-    );
+    const share = Math.max(limits.CONSUME_STEP_BYTES, replyMemory.freeFor(scope) / FREE_SHARES);
     this.#bytesMax = Math.min(bytesMax, limits.CONSUME_BYTES_MAX, Math.floor(share));
-    this.#held = replyMemory.hold(0, () => this.release());
+    this.#held = replyMemory.hold(scope, 0, () => this.release());
   }
 
   /** The connection counts what it cannot send at once. */
@@ -192,7 +192,10 @@ class Page {
   /** Whether another partition's records may be read. */
   get hasRoom(): boolean {
     const left = this.#bytesMax - this.#bytes;
-    return this.#bytes === 0 || (left > 0 && this.#call.serving.replyMemory.hasRoom());
+    return (
+      this.#bytes === 0 ||
+      (left > 0 && this.#call.serving.replyMemory.hasRoom(this.#call.grant.scope))
+    );
   }
 }
 
@@ -220,12 +223,20 @@ function knowsLaterLeader({ broker }: Call, { topics }: Request): boolean {
   return topics.some(({ partitions }) => partitions.some((one) => one.leaderEpoch > present));
 }
 
-async function partitionsOf(call: Call, request: Request): Promise<PartitionReply[]> {
+function keptBytesOf({ topics }: Request): number {
+  const { request, topic, partition } = tuning.FETCH_KEPT_BYTES;
+  let bytes: number = request;
+  for (const { name, partitions } of topics)
+    bytes += topic + 2 * name.length + partition * partitions.length;
+  return bytes;
+}
+
+async function partitionsOf(call: ConnectionCall, request: Request): Promise<PartitionReply[]> {
   const untilMs = performance.now() + Math.min(request.waitMs, limits.LONG_POLL_MS_MAX);
   const look = lookFor(call, request);
   if (knowsLaterLeader(call, request) && !(await confirmLead(call)))
     return look().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
-  let wanted = await waitForBytes(call, look, request.minBytes, untilMs);
+  let wanted = await waitForBytes(call, look, request.minBytes, untilMs, keptBytesOf(request));
   // These errors make a consumer reset its offset, so a deposed leader must not give them.
   const resets: readonly number[] = [CODE.offsetOutOfRange, CODE.unknownTopicOrPartition];
   if (wanted.some(({ error }) => resets.includes(error))) {
@@ -277,7 +288,8 @@ async function readPage(
   if (!wanted.some(hasRecords)) return wanted.map(withoutRecords);
   // Nothing may come between this check and the first reservation, or all who have waited would take the same room.
   const { replyMemory } = call.serving;
-  while (!replyMemory.hasRoom() && !call.signal.aborted) await replyMemory.room();
+  const { scope } = call.grant;
+  while (!replyMemory.hasRoom(scope) && !call.signal.aborted) await replyMemory.room(scope);
   const page = new Page(call, request.maxBytes, cold);
   const replies: PartitionReply[] = [];
   try {
@@ -305,6 +317,18 @@ function ordered(topics: readonly { id: Uint8Array; partitions: PartitionReply[]
   return entries;
 }
 
+const withOwnId = (one: Request["topics"][number]) => ({ ...one, id: one.id.slice() });
+
+async function replyTo(call: ConnectionCall, request: Request) {
+  const replies = await partitionsOf(call, request);
+  let next = 0;
+  const topics = request.topics.map(({ name, id, partitions }) => {
+    next += partitions.length;
+    return { name, id, partitions: replies.slice(next - partitions.length, next) };
+  });
+  return { throttleMs: call.throttleMs, topics: call.version >= BY_ID ? ordered(topics) : topics };
+}
+
 /** Reads records. The node keeps no fetch sessions, so every request names all its partitions. */
 export const FETCH = api({
   name: "Fetch",
@@ -318,22 +342,13 @@ export const FETCH = api({
     sessionId: since(7, int32),
     topics: listOf({ ...NAME_OR_ID, partitions: list(PARTITION) }),
   }),
-  handle: async (request, call: ConnectionCall) => {
-    if (request.sessionId !== 0 && request.sessionEpoch > 0)
-      return { error: CODE.fetchSessionIdNotFound };
-    // An id is a view of the connection's input.
-    const asked = request.topics.map((one) =>
-      call.version >= BY_ID ? { ...one, id: one.id.slice() } : one,
-    );
-    const replies = await partitionsOf(call, { ...request, topics: asked });
-    let next = 0;
-    const topics = asked.map(({ name, id, partitions }) => {
-      next += partitions.length;
-      return { name, id, partitions: replies.slice(next - partitions.length, next) };
-    });
-    return {
-      throttleMs: call.throttleMs,
-      topics: call.version >= BY_ID ? ordered(topics) : topics,
-    };
+  handle: (
+    { sessionId, sessionEpoch, waitMs, minBytes, maxBytes, topics },
+    call: ConnectionCall,
+  ) => {
+    if (sessionId !== 0 && sessionEpoch > 0) return { error: CODE.fetchSessionIdNotFound };
+    // An id is a view of the connection's input, which must not stay in memory during the wait.
+    const asked = call.version >= BY_ID ? topics.map(withOwnId) : topics;
+    return replyTo(call, { waitMs, minBytes, maxBytes, topics: asked });
   },
 });

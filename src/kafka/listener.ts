@@ -7,10 +7,11 @@ import { FatalError } from "../lib/fatal.ts";
 import type { Logger } from "../lib/logger.ts";
 import { FEATURE } from "../model/features.ts";
 import type { RelayedRequest } from "../model/relayed.ts";
-import type { NodeListener, ServingParts } from "../serving/mod.ts";
+import { Budget, type NodeListener, type ServingParts } from "../serving/mod.ts";
 import { serveRelayed } from "./admin/at-leader.ts";
 import { Connection, type Owner } from "./connection.ts";
 import { RequestMemory } from "./request-memory.ts";
+import { Seats } from "./seats.ts";
 import { type CloseReason, Dismissed, KafkaStats } from "./stats.ts";
 import * as tuning from "./tuning.ts";
 import { Malformed } from "./wire/reader.ts";
@@ -36,6 +37,9 @@ export class KafkaListener implements NodeListener, Owner {
   readonly stats = new KafkaStats();
   readonly writes: Writes;
   readonly memory: RequestMemory;
+  readonly kept: Budget;
+  readonly seats: Seats;
+  readonly #input: Budget;
   #address: { readonly host: string; readonly port: number };
   readonly #config: KafkaConfig;
   readonly #parts: KafkaParts;
@@ -50,11 +54,16 @@ export class KafkaListener implements NodeListener, Owner {
   #allClosed: (() => void) | undefined;
 
   constructor(serving: ServingParts, config: KafkaConfig, parts: KafkaParts) {
+    const { admission, shares } = serving;
     this.serving = serving;
     this.#config = config;
     this.#parts = parts;
     this.writes = new Writes(serving, () => this.#pumpWaiting());
-    this.memory = new RequestMemory(serving.admission);
+    this.memory = new RequestMemory(admission.bytesMax);
+    this.seats = new Seats(shares, () => Math.floor(parts.connectionsMax() / 2));
+    const bytes = { max: limits.kafkaInputBytes(admission.bytesMax), setting: "RF_INFLIGHT_BYTES" };
+    this.kept = new Budget(shares, { name: "kafka_waiting_bytes", ...bytes });
+    this.#input = new Budget(shares, { name: "kafka_input_bytes", ...bytes });
     this.#address = { host: config.advertisedHost, port: config.advertisedPort ?? config.port };
   }
 
@@ -117,13 +126,13 @@ export class KafkaListener implements NodeListener, Owner {
     socket.data = connection;
     socket.setNoDelay(true);
     this.stats.connections = this.#connections.add(connection).size;
-    const connectionsMax = Math.floor(this.#parts.connectionsMax() / 2);
     if (this.serving.broker.featureLevel < FEATURE.kafka)
       connection.close(
         new Dismissed("not_ready", `The log is not open, or below feature level ${FEATURE.kafka}`),
       );
-    else if (this.#connections.size > connectionsMax)
-      connection.close(new Dismissed("too_many", `The limit of connections is ${connectionsMax}`));
+    else this.seats.enter(connection);
+    // While `dev` is valid, a client needs no login, and takes its seat at once.
+    connection.pump();
   }
 
   tick(): void {
@@ -197,16 +206,31 @@ export class KafkaListener implements NodeListener, Owner {
   };
 
   parked(connection: Connection, bytes: number, before: number): void {
-    this.stats.parkedBytes += bytes - before;
+    const input = this.#input;
+    input.add(connection.scope, bytes - before);
+    this.stats.parkedBytes = input.total;
     if (bytes < before) this.#parked.delete(connection);
     if (bytes > 0) this.#parked.add(connection);
-    const bytesMax = limits.kafkaInputBytes(this.serving.admission.bytesMax);
-    if (bytes < before || this.stats.parkedBytes <= bytesMax) return;
-    // Bytes that have arrived cannot be refused. Clients without a token go first, then those that have not moved for longest.
-    const all = [...this.#parked];
-    for (const one of [...all.filter(({ session }) => !session.isKnown), ...all]) {
-      if (this.stats.parkedBytes <= bytesMax * tuning.PARKED_SHARE_LEFT) return;
-      one.close(new Dismissed("memory", `Waiting requests take more than ${bytesMax} bytes`));
+    if (bytes > before && input.total > input.limit.table.max) this.#shed();
+  }
+
+  /** Bytes that have arrived cannot be refused. Clients without a token go first, then the longest waiting of the scope that has most. */
+  #shed(): void {
+    const { limit } = this.#input;
+    const { max } = limit.table;
+    const { shares } = this.serving;
+    const isOver = (): boolean => this.#input.total > max * tuning.PARKED_SHARE_LEFT;
+    const close = (one: Connection): void => {
+      const { fields, sentence } = limit.refused(one.scope);
+      const why = `Waiting requests take more than ${max} bytes, which ${fields.setting} changes`;
+      one.close(new Dismissed("memory", why + sentence));
+    };
+    for (const one of this.#parked) if (!one.session.isKnown && isOver()) close(one);
+    const lines = Map.groupBy([...this.#parked].reverse(), ({ scope }) => shares.ownerOf(scope));
+    while (isOver()) {
+      const one = lines.get(limit.heaviest())?.pop();
+      if (one === undefined) return;
+      close(one);
     }
   }
 

@@ -182,7 +182,7 @@ class Produce {
   }
 
   async #submitInTurn(i: number): Promise<void> {
-    await this.#call.writes.turns.next();
+    await this.#call.writes.turns.next(this.#call.grant.scope);
     this.#turnBytes = 0;
     this.#isLate = performance.now() >= this.deadlineMs;
     await this.submit(i);
@@ -277,7 +277,7 @@ class Produce {
     this.#open += 1;
     const refusal = header.isTransactional
       ? this.#transact(part)
-      : writes.submit(part, broker, encoded);
+      : writes.submit(this.#call.grant.scope, part, broker, encoded);
     encoded.body = NO_BYTES;
     if (refusal !== undefined) {
       this.#open -= 1;
@@ -295,7 +295,8 @@ class Produce {
       return refuse("invalid_parameter", "A transactional batch needs a transactional id");
     const sender = senderOf(call, { id, producerId, epoch }, call.version >= 12);
     const decided = call.broker.kafkaTransactions.admit(sender, encoded, part.valueBytes);
-    if (decided === undefined) return call.writes.submit(part, call.broker, encoded);
+    if (decided === undefined)
+      return call.writes.submit(call.grant.scope, part, call.broker, encoded);
     if (!(decided instanceof Promise)) return decided;
     void inTime(call, decided).then((outcome) => {
       const error = errorOf(outcome);

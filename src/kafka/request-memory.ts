@@ -1,41 +1,45 @@
 // Shares the node's memory for requests among Kafka's connections. Large requests get it in the order of their arrival, and
-// leave a part of it to small ones and to HTTP.
+// leave a part of it to small ones and to HTTP. A request within its scope's reserve waits for no other.
 
-import type { Admission } from "../serving/mod.ts";
+import type { Account } from "../serving/mod.ts";
 import { LARGE_REQUEST_BYTES, LARGE_REQUESTS_SHARE } from "./tuning.ts";
 
 /** Reserves and releases the memory of requests. */
 export class RequestMemory {
-  readonly #admission: Admission;
+  readonly #bytesMax: number;
   /** The connections whose large request waits, with its bytes, the earliest first. */
   readonly #line = new Map<object, number>();
   #largeBytes = 0;
   #smallBytes = 0;
 
-  constructor(admission: Admission) {
-    this.#admission = admission;
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
   }
 
   /** Returns false if the connection must ask again later, or `leave`. */
-  reserve(connection: object, bytes: number): boolean {
-    const isLarge = bytes > LARGE_REQUEST_BYTES;
-    if (isLarge) this.#line.set(connection, bytes);
-    const [first, firstBytes = 0] = this.#line.entries().next().value ?? [];
-    if (isLarge && first !== connection) return false;
-    const { bytesMax } = this.#admission;
-    const heldBytes = isLarge ? this.#largeBytes : this.#smallBytes;
-    // Small requests leave room for the first large one. One request of each kind may always try.
-    const share = isLarge ? bytesMax * LARGE_REQUESTS_SHARE : bytesMax - firstBytes;
-    if ((heldBytes > 0 && heldBytes + bytes > share) || !this.#admission.reserve(bytes))
-      return false;
+  reserve(connection: object, account: Account, bytes: number): boolean {
+    const mayTry = account.isInReserve(bytes) || this.#hasTurn(connection, bytes);
+    if (!mayTry || !account.reserve(bytes)) return false;
     this.leave(connection);
     this.#count(bytes, 1);
     return true;
   }
 
+  #hasTurn(connection: object, bytes: number): boolean {
+    const isLarge = bytes > LARGE_REQUEST_BYTES;
+    if (isLarge) this.#line.set(connection, bytes);
+    const [first, firstBytes = 0] = this.#line.entries().next().value ?? [];
+    if (isLarge && first !== connection) return false;
+    const bytesMax = this.#bytesMax;
+    const heldBytes = isLarge ? this.#largeBytes : this.#smallBytes;
+    // Small requests leave room for the first large one. One request of each kind may always try.
+    const share = isLarge ? bytesMax * LARGE_REQUESTS_SHARE : bytesMax - firstBytes;
+    return heldBytes === 0 || heldBytes + bytes <= share;
+  }
+
   /** Releases the bytes of one `reserve`. */
-  release(bytes: number): void {
-    this.#admission.release(bytes);
+  release(account: Account, bytes: number): void {
+    account.release(bytes);
     this.#count(bytes, -1);
   }
 

@@ -2,6 +2,7 @@
 
 import { KNOWN_TOKEN } from "../config/mod.ts";
 import { decodeText } from "../lib/bytes.ts";
+import type { Scope } from "../model/scopes.ts";
 import type { Authority, Grant, ServingParts } from "../serving/mod.ts";
 import { api, type ConnectionCall } from "./api.ts";
 import { CODE } from "./codes.ts";
@@ -16,6 +17,8 @@ export const WRONG_PASSWORD = "The password must be a token of this node";
 export class Session {
   /** `request`: the password must come next. `bare`: in a frame without a header, as after version 0 of the handshake. */
   expects: "request" | "bare" | undefined;
+  /** The scope of the last login; undefined before it. */
+  scope: Scope | undefined;
   readonly #serving: ServingParts;
   #secret: string | undefined;
   #authority: Authority | undefined;
@@ -24,6 +27,7 @@ export class Session {
   constructor(serving: ServingParts) {
     this.#serving = serving;
     if (serving.config.hasKnownToken) this.#secret = KNOWN_TOKEN;
+    this.scope = this.grant?.scope;
   }
 
   /** Whether the client has had a valid token. */
@@ -49,6 +53,7 @@ export class Session {
     if (this.#serving.authority.ofSecret(secret) === undefined) return false;
     this.#secret = secret;
     this.#authority = undefined;
+    this.scope = this.grant?.scope;
     return true;
   }
 }

@@ -8,6 +8,17 @@ export const LARGE_REQUEST_BYTES = 2_097_152;
 export const LARGE_REQUESTS_SHARE = 0.75;
 /** A Produce request lets others go first after this many bytes of records. */
 export const TURN_BYTES = 2_097_152;
+/** Bytes that a waiting Fetch keeps: for itself, for each topic besides its name, and for each partition. */
+export const FETCH_KEPT_BYTES = { request: 2048, topic: 512, partition: 112 } as const;
+/** Longest pause in milliseconds of a connection whose Fetch has found no room to wait. Its client would ask again at once. */
+export const REST_MS = 250;
+/** Requests besides Produce and Fetch that a new connection may make above its token's rate limit. */
+export const FIRST_REQUESTS = 8;
+/** Requests per second that the connection of a group's member may make above the rate limit, and how many it can save up. */
+export const MEMBER_REQUESTS_PER_S = 100;
+export const MEMBER_REQUESTS_MAX = 1000;
+/** Longest wait in milliseconds of a member's Produce or Fetch for the rate limit. */
+export const MEMBER_WAIT_MS = 1000;
 /** Decoded lists take about this many times the bytes of their request. */
 export const DECODED_FACTOR = 8;
 /** A socket is not read while this many of its bytes wait for their turn. */

@@ -5,7 +5,8 @@ import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import type { Refusal } from "../model/errors.ts";
 import { type EncodedBatch, isRepeat, SYNCED } from "../model/produce.ts";
-import type { ServingParts, WriteOwner } from "../serving/mod.ts";
+import type { Scope } from "../model/scopes.ts";
+import { Budget, type ServingParts, type WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { Turns } from "./turns.ts";
 
@@ -23,7 +24,8 @@ export interface WaitingWrite {
 export class Writes implements WriteOwner {
   readonly turns: Turns;
   submittedMs = 0;
-  waitingWrites = 0;
+  readonly #budget: Budget;
+  readonly #scopes: Scope[] = [];
   /** By id. `null`: the client has its answer, but the id is free only when the broker has reported on it. */
   readonly #waiting: (WaitingWrite | null | undefined)[] = [];
   readonly #free: number[] = [];
@@ -34,21 +36,35 @@ export class Writes implements WriteOwner {
   constructor(serving: ServingParts, admitWaiting: () => void) {
     this.#serving = serving;
     this.#ownerBits = serving.completions.register(this);
-    this.turns = new Turns(() => this.isBehind, admitWaiting);
+    this.#budget = new Budget(serving.shares, {
+      name: "kafka_waiting_writes",
+      max: limits.WAITERS_MAX,
+    });
+    this.turns = new Turns((scope) => this.isBehindFor(scope), admitWaiting);
   }
 
-  /** Whether producers should wait for the log. A node that does not lead refuses them at once. */
-  get isBehind(): boolean {
+  get waitingWrites(): number {
+    return this.#budget.total;
+  }
+
+  /** Whether a scope's producers should wait for the log. A node that does not lead refuses them at once. */
+  isBehindFor(scope: Scope): boolean {
     const { broker } = this.#serving;
-    const isFull = this.waitingWrites >= limits.WAITERS_MAX || broker.isBacklogged;
+    const isFull = !this.#budget.limit.fits(scope) || broker.isBacklogged;
     return isFull && broker.leaderGate() === undefined;
   }
 
   /** Passes a write to the broker. Returns its refusal; `end` is then not called. */
-  submit(write: WaitingWrite, broker: BrokerApi, batch: EncodedBatch): Refusal | undefined {
+  submit(
+    scope: Scope,
+    write: WaitingWrite,
+    broker: BrokerApi,
+    batch: EncodedBatch,
+  ): Refusal | undefined {
     const id = this.#free.pop() ?? this.#waiting.length;
     this.#waiting[id] = write;
-    this.waitingWrites += 1;
+    this.#scopes[id] = scope;
+    this.#budget.add(scope, 1);
     const refusal = broker.produceEncoded(this.#ownerBits | id, batch);
     if (refusal === undefined) return undefined;
     this.#take(id);
@@ -88,7 +104,7 @@ export class Writes implements WriteOwner {
     const write = this.#waiting[id];
     assert(write !== undefined, "A write must be completed only once");
     this.#waiting[id] = null;
-    if (write !== null) this.waitingWrites -= 1;
+    if (write !== null) this.#budget.add(this.#scopes[id] as Scope, -1);
     return write;
   }
 

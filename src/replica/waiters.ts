@@ -289,8 +289,8 @@ export class WaitingReaders {
   size = 0;
 
   /** Adds a reader that waits for the record at `offset` of a partition. Returns a function that cancels the wait. */
-  add(key: number, offset: number, wake: () => void): () => void {
-    const reader: WaitingReader = { offset, wake, isOver: false };
+  add(key: number, offset: number, wake: () => void, only?: Uint8Array): () => void {
+    const reader: WaitingReader = { offset, wake, only, isOver: false };
     const waiting = this.#byPartition.get(key) ?? new Set();
     this.#byPartition.set(key, waiting.add(reader));
     this.size += 1;
@@ -304,11 +304,12 @@ export class WaitingReaders {
   }
 
   /** Called when a partition has grown to `nextOffset`: marks the readers that wait for an earlier offset to be woken. */
-  grant(key: number, nextOffset: number): void {
+  grant(key: number, nextOffset: number, partition?: number): void {
     const waiting = this.#byPartition.get(key);
     if (waiting === undefined) return;
     for (const reader of waiting) {
       if (reader.offset >= nextOffset) continue;
+      if (partition !== undefined && reader.only !== undefined && !reader.only[partition]) continue;
       waiting.delete(reader);
       this.size -= 1;
       this.#granted.push(reader);
@@ -320,7 +321,7 @@ export class WaitingReaders {
   grantRecords(topicId: number, partition: number, nextOffset: number): void {
     if (this.size === 0) return;
     this.grant(partitionKey(topicId, partition), nextOffset);
-    this.grant(topicRecordsKey(topicId), 1);
+    this.grant(topicRecordsKey(topicId), 1, partition);
   }
 
   /** Wakes all waiting readers, because this replica stops. */
@@ -343,6 +344,8 @@ export class WaitingReaders {
 interface WaitingReader {
   readonly offset: number;
   readonly wake: () => void;
+  /** For a reader of a topic: 1 for each partition that it waits for. Undefined: all. */
+  readonly only: Uint8Array | undefined;
   isOver: boolean;
 }
 

@@ -7,6 +7,7 @@ import { fail } from "../lib/result.ts";
 import type { Refusal } from "../model/errors.ts";
 import { refuse } from "../model/errors.ts";
 import type { Grant } from "./auth.ts";
+import { scopeOfGrant } from "./budget.ts";
 import type { PagePart } from "./fair-page.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
@@ -274,11 +275,13 @@ function wait<T>(
   const { signal } = poll.request.client;
   const leftMs = untilMs - performance.now();
   if (leftMs <= 0 || signal.aborted) return undefined;
-  return services.longPolls.wait(signal, leftMs, subscribe).then(async (over) => {
-    if (!over.ok) return over;
-    // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read
-    // scheduler. The outcome is wrapped in an object so that the scheduler does not await it.
-    const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
-    return seen.outcome;
-  });
+  return services.longPolls
+    .wait(scopeOfGrant(poll.request.grant), signal, leftMs, subscribe)
+    .then(async (over) => {
+      if (!over.ok) return over;
+      // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read
+      // scheduler. The outcome is wrapped in an object so that the scheduler does not await it.
+      const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
+      return seen.outcome;
+    });
 }

@@ -8,6 +8,7 @@ import { ColdFailure, isColdWait } from "../model/cold-reads.ts";
 import type { Refusal } from "../model/errors.ts";
 import type { LeasedMessage, SettlementOutcome } from "../model/queue.ts";
 import { RecordCursor } from "../model/record.ts";
+import type { Scope } from "../model/scopes.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
@@ -15,6 +16,7 @@ import { holdTopic } from "./topic-access.ts";
 
 /** A worker's request for messages. */
 export interface LeaseRequest {
+  readonly scope: Scope;
   readonly topic: string;
   readonly group: string;
   readonly limit: number;
@@ -41,12 +43,12 @@ const cursor = new RecordCursor();
  */
 export async function leaseMessages<T>(
   services: ServingParts,
-  { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal }: LeaseRequest,
+  { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
   begin: (outcomes: readonly SettlementOutcome[] | undefined) => LeaseVisitor<T>,
 ): Promise<Result<T, Refusal>> {
   const { broker, lifecycle, longPolls, deadlines, config } = services;
   const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
-  const crowded = waitMs > 0 ? longPolls.refusal : undefined;
+  const crowded = waitMs > 0 ? longPolls.refusalOf(scope) : undefined;
   if (crowded !== undefined) return fail(crowded);
   const settlements = acks.map((lease) => ({ kind: "ack" as const, lease }));
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
@@ -59,7 +61,7 @@ export async function leaseMessages<T>(
     leaseMs,
     isWaiting: waitMs > 0,
   });
-  const end = longPolls.begin(signal, waitMs, leave);
+  const end = longPolls.begin(scope, signal, waitMs, leave);
   const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
   const timeMsMax = waitMs + config.writeTimeoutMs + coldMs;
   const answer = await deadlines.bound(leased, timeMsMax).finally(end);

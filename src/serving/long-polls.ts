@@ -2,8 +2,11 @@
 
 import { limits } from "../config/mod.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
-import { type Refusal, refuse } from "../model/errors.ts";
+import type { Refusal } from "../model/errors.ts";
+import type { Scope } from "../model/scopes.ts";
+import type { Shares } from "../model/shares.ts";
 import type { Alarms } from "./alarms.ts";
+import { Budget, overloaded } from "./budget.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
@@ -17,20 +20,32 @@ export interface ClientSignal {
 export class LongPolls {
   /** Number of open tails (streaming reads). */
   streams = 0;
-  /** Number of waiting long polls. */
-  polls = 0;
+  readonly #budget: Budget;
   readonly #alarms: Alarms;
   readonly #lifecycle: Lifecycle;
 
-  constructor(alarms: Alarms, lifecycle: Lifecycle) {
+  constructor(alarms: Alarms, lifecycle: Lifecycle, shares: Shares) {
+    this.#budget = new Budget(shares, { name: "waiting_readers", max: limits.TAIL_READERS_MAX });
     this.#alarms = alarms;
     this.#lifecycle = lifecycle;
   }
 
-  /** The refusal when too many requests already wait for records; undefined when another may. */
-  get refusal(): Refusal | undefined {
-    if (this.streams + this.polls < limits.TAIL_READERS_MAX) return undefined;
-    return refuse("overloaded", `More than ${limits.TAIL_READERS_MAX} readers wait for records`);
+  /** Number of waiting long polls. */
+  get polls(): number {
+    return this.#budget.total - this.streams;
+  }
+
+  /** The refusal when too many requests already wait for records; undefined when another of the scope may. */
+  refusalOf(scope: Scope): Refusal | undefined {
+    const { limit } = this.#budget;
+    if (limit.fits(scope)) return undefined;
+    return overloaded(limit, scope, `More than ${limit.table.max} readers wait for records`);
+  }
+
+  /** Counts a stream that opens (1) or ends (-1). */
+  countStream(scope: Scope, change: 1 | -1): void {
+    this.streams += change;
+    this.#budget.add(scope, change);
   }
 
   /**
@@ -38,11 +53,12 @@ export class LongPolls {
    * @param subscribe Asks the broker to call `wake`, and returns a function that cancels the call.
    */
   wait(
+    scope: Scope,
     signal: AbortSignal,
     waitMs: number,
     subscribe: (wake: () => void) => () => void,
   ): Promise<Result<undefined, Refusal>> {
-    const { refusal } = this;
+    const refusal = this.refusalOf(scope);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
     if (this.#lifecycle.isStopping) return Promise.resolve(succeed(undefined));
     const { promise, resolve } = Promise.withResolvers<Result<undefined, Refusal>>();
@@ -51,7 +67,7 @@ export class LongPolls {
       for (const end of ends.splice(0)) end();
       resolve(succeed(undefined));
     };
-    ends.push(this.begin(signal, waitMs, wake), subscribe(wake));
+    ends.push(this.begin(scope, signal, waitMs, wake), subscribe(wake));
     return promise;
   }
 
@@ -59,14 +75,14 @@ export class LongPolls {
    * Counts a long poll whose waiting the broker does. Calls `leave` when the wait times out, the client disconnects, or the node stops.
    * @returns a function that must be called once, when the poll is over.
    */
-  begin(signal: ClientSignal, waitMs: number, leave: () => void): () => void {
+  begin(scope: Scope, signal: ClientSignal, waitMs: number, leave: () => void): () => void {
     const ends =
       waitMs > 0 ? [this.#alarms.after(waitMs, leave), this.#lifecycle.onStop(leave)] : [];
     if (signal.aborted) queueMicrotask(leave);
     signal.addEventListener("abort", leave);
-    this.polls += 1;
+    this.#budget.add(scope, 1);
     return () => {
-      this.polls -= 1;
+      this.#budget.add(scope, -1);
       // The signal can outlive the request: Kafka's belongs to the connection.
       signal.removeEventListener("abort", leave);
       for (const end of ends) end();

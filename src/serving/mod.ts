@@ -1,7 +1,13 @@
 // What every listener of a node needs, whatever its protocol: access, budgets of memory and time, the completion of writes, and
 // the rules of fetching, leasing and creating topics. It calls the broker, and knows no protocol. `program` creates it.
 
-export { Admission, type SizedTopic, tooLarge, valueBytesMaxOf } from "./admission.ts";
+export {
+  type Account,
+  Admission,
+  type SizedTopic,
+  tooLarge,
+  valueBytesMaxOf,
+} from "./admission.ts";
 export { Alarms } from "./alarms.ts";
 export {
   Authority,
@@ -9,9 +15,11 @@ export {
   type LimiterStates,
   namespaceRefusal,
   refusalOf,
+  scopeOfToken,
   topicRefusal,
 } from "./auth.ts";
 export { browse, type Position } from "./browse.ts";
+export { Budget, overloaded, scopeOfGrant } from "./budget.ts";
 export { ColdPartitions } from "./cold-partitions.ts";
 export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";

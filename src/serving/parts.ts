@@ -7,6 +7,7 @@ import type { QueryProcesses } from "../queries/mod.ts";
 import type { Admission } from "./admission.ts";
 import type { Alarms } from "./alarms.ts";
 import type { Authority } from "./auth.ts";
+import type { Budget } from "./budget.ts";
 import type { Completions } from "./completions.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
@@ -33,4 +34,6 @@ export interface ServingParts {
   readonly traffic: Traffic;
   /** The processes that run queries, joins and SQL statements. */
   readonly queries: QueryProcesses;
+  /** Counts those that run, or wait for a process. */
+  readonly runningQueries: Budget;
 }

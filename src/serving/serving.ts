@@ -8,6 +8,7 @@ import type { QueryProcesses } from "../queries/mod.ts";
 import { Admission } from "./admission.ts";
 import { Alarms } from "./alarms.ts";
 import { Authority, scopeOfToken } from "./auth.ts";
+import { Budget } from "./budget.ts";
 import { Completions } from "./completions.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
@@ -54,10 +55,14 @@ export class Serving implements ServingParts {
   readonly completions = new Completions();
   readonly deadlines: WriteDeadlines;
   readonly lifecycle = new Lifecycle();
-  readonly longPolls = new LongPolls(this.alarms, this.lifecycle);
+  readonly longPolls = new LongPolls(this.alarms, this.lifecycle, this.shares);
   readonly reading = new ReadTurns(() => this.completions.waitingWrites > 0);
   readonly traffic = new Traffic();
   readonly queries: QueryProcesses;
+  readonly runningQueries = new Budget(this.shares, {
+    name: "queries",
+    max: limits.STREAM_REQUESTS_MAX,
+  });
 
   /** The broker and the query processes come from outside, so that HTTP threads can import this module without loading them. */
   constructor(config: Config, broker: BrokerApi, queries: QueryProcesses) {
@@ -66,8 +71,8 @@ export class Serving implements ServingParts {
     this.config = config;
     this.authority = new Authority(config.tokens);
     this.shares.configure(config.tokens.map(scopeOfToken));
-    this.admission = new Admission(config.inflightBytesMax);
-    this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms);
+    this.admission = new Admission(config, this.shares);
+    this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
     this.traffic.topicIds = () => Array.from(this.broker.topics(), ({ id }) => id);
   }

@@ -4,7 +4,7 @@
 import { limits } from "../../config/mod.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import type { Admission, Alarms } from "../../serving/mod.ts";
+import type { Account, Admission, Alarms } from "../../serving/mod.ts";
 import { tooLarge } from "../../serving/mod.ts";
 import { type Packing, packingOf, unpack } from "./packed-body.ts";
 
@@ -58,13 +58,13 @@ export interface HeldBody {
 
 /** Collects the chunks of a request body. The memory of each chunk is reserved before the chunk is kept. */
 class CountedPieces {
-  readonly #admission: Admission;
+  readonly #account: Account;
   readonly #bytesMax: number;
   readonly #pieces: Uint8Array[] = [];
   #bytes = 0;
 
-  constructor(admission: Admission, bytesMax: number) {
-    this.#admission = admission;
+  constructor(account: Account, bytesMax: number) {
+    this.#account = account;
     this.#bytesMax = bytesMax;
   }
 
@@ -72,7 +72,7 @@ class CountedPieces {
   readonly add = (piece: Uint8Array): Refusal | undefined => {
     const bytes = this.#bytes + piece.length;
     if (bytes > this.#bytesMax) return tooLarge("Request body", bytes, this.#bytesMax);
-    if (!this.#admission.reserve(piece.length)) return this.#admission.overloaded();
+    if (!this.#account.reserve(piece.length)) return this.#account.overloaded();
     this.#bytes = bytes;
     this.#pieces.push(piece);
     return undefined;
@@ -80,7 +80,7 @@ class CountedPieces {
 
   /** Releases the memory that was reserved for the chunks of the request body. */
   drop(): void {
-    this.#admission.release(this.#bytes);
+    this.#account.release(this.#bytes);
   }
 
   /** Returns the complete request body. From now on the caller must release its memory. */
@@ -92,25 +92,25 @@ class CountedPieces {
 /** Reads a request body in chunks and reserves memory for each. Then decompresses the body within the same limits. */
 export async function readPieces(
   request: Request,
-  admission: Admission,
+  account: Account,
   bytesMax: number,
   packing?: Packing,
 ): Promise<Result<HeldBody, Refusal>> {
-  const received = await receive(request, admission, bytesMax);
+  const received = await receive(request, account, bytesMax);
   if (!received.ok || packing === undefined) return received;
-  const unpacked = await unpackBody(received.value.bytes, admission, bytesMax, packing);
-  admission.release(received.value.reserved);
+  const unpacked = await unpackBody(received.value.bytes, account, bytesMax, packing);
+  account.release(received.value.reserved);
   return unpacked;
 }
 
 /** Decompresses a request body, and reserves memory for the result. */
 export async function unpackBody(
   bytes: Uint8Array,
-  admission: Admission,
+  account: Account,
   bytesMax: number,
   packing: Packing,
 ): Promise<Result<HeldBody, Refusal>> {
-  const pieces = new CountedPieces(admission, bytesMax);
+  const pieces = new CountedPieces(account, bytesMax);
   const unpacked = await unpack(bytes, packing, pieces.add);
   if (unpacked.ok) return succeed(pieces.held());
   pieces.drop();
@@ -119,11 +119,11 @@ export async function unpackBody(
 
 async function receive(
   request: Request,
-  admission: Admission,
+  account: Account,
   bytesMax: number,
 ): Promise<Result<HeldBody, Refusal>> {
   if (request.body === null) return succeed({ bytes: EMPTY, reserved: 0 });
-  const pieces = new CountedPieces(admission, bytesMax);
+  const pieces = new CountedPieces(account, bytesMax);
   const reader = request.body.getReader();
   try {
     for (;;) {
@@ -158,20 +158,21 @@ function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
 export async function readBody(
   services: BodyServices,
   request: Request,
+  account: Account,
   bytesMax: number,
 ): Promise<Result<HeldBody, Refusal>> {
-  const { admission, alarms } = services;
+  const { alarms } = services;
   const packing = packingOf(request.headers.get("content-encoding"));
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
   // The size of a compressed request body is known only after decompression.
   const declared = packing.value === undefined ? length : -1;
-  if (declared >= 0 && !admission.reserve(declared)) return fail(admission.overloaded());
+  if (declared >= 0 && !account.reserve(declared)) return fail(account.overloaded());
   askForBody(services, request);
   const reading: Promise<Result<HeldBody, Refusal>> =
     declared < 0
-      ? readPieces(request, admission, bytesMax, packing.value)
+      ? readPieces(request, account, bytesMax, packing.value)
       : request.bytes().then((bytes) => succeed({ bytes, reserved: declared }));
   const late = Promise.withResolvers<Result<HeldBody, Refusal>>();
   const cancel = alarms.after(limits.BODY_DEADLINE_MS, () => late.resolve(fail(bodyTooSlow())));
@@ -182,26 +183,26 @@ export async function readBody(
     return outcome;
   } catch {
     // The client disconnected while sending the body. Release the memory reserved for its declared length; `readPieces` has released the rest.
-    if (declared > 0) admission.release(declared);
+    if (declared > 0) account.release(declared);
     return fail(bodyCutOff());
   } finally {
     cancel();
     // After the timeout, the request body may still arrive. Its memory is released when it does, or when the connection ends.
-    if (isLate) releaseLater(reading, admission, declared);
+    if (isLate) releaseLater(reading, account, declared);
   }
 }
 
 function releaseLater(
   reading: Promise<Result<HeldBody, Refusal>>,
-  admission: Admission,
+  account: Account,
   declared: number,
 ): void {
   reading.then(
     (outcome) => {
-      if (outcome.ok) admission.release(outcome.value.reserved);
+      if (outcome.ok) account.release(outcome.value.reserved);
     },
     () => {
-      if (declared > 0) admission.release(declared);
+      if (declared > 0) account.release(declared);
     },
   );
 }

@@ -14,6 +14,7 @@ import { type Config, limits } from "../../config/mod.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
+import type { Account } from "../../serving/mod.ts";
 import { notConfirmed } from "../../serving/mod.ts";
 import type { BodyServices } from "../body/read-body.ts";
 import { type HeldBody, readBody } from "../body/read-body.ts";
@@ -46,6 +47,7 @@ const READ_FAILED = refuse("not_ready", "The leader did not answer");
 interface ForwardServices extends BodyServices {
   readonly errors: ErrorReplies;
   readonly logger: Logger;
+  readonly accountOf: (request: Request) => Account;
   /** Returns the current broker: a re-sync replaces it. */
   readonly broker: () => Pick<BrokerApi, "writeGate" | "readBarrier" | "status">;
 }
@@ -103,8 +105,9 @@ export class Forwarder {
   }
 
   async #send(knownUrl: string, request: Request, isWrite: boolean): Promise<Response> {
-    const { admission, alarms, broker, errors } = this.#services;
-    const held = await this.#bodyOf(request);
+    const { alarms, broker, errors } = this.#services;
+    const account = this.#services.accountOf(request);
+    const held = await this.#bodyOf(request, account);
     if (!held.ok) return afterBody(alarms, request, errors.reply(held.error));
     // The leader may have changed while the body arrived.
     const leaderUrl = leaderUrlOf(broker().writeGate()) ?? knownUrl;
@@ -114,7 +117,7 @@ export class Forwarder {
       answer = await flight.exchange.reply;
       flight.deadlineMs = Infinity;
     } finally {
-      admission.release(held.value?.reserved ?? 0);
+      account.release(held.value?.reserved ?? 0);
     }
     if (!answer.ok) return errors.reply(this.#refusalFor(answer.error, isWrite, leaderUrl));
     this.counts.answered += 1;
@@ -129,12 +132,15 @@ export class Forwarder {
   }
 
   /** The whole decompressed body with its reserved memory; undefined for a request that has none. */
-  async #bodyOf(request: Request): Promise<Result<HeldBody | undefined, Refusal>> {
-    const { admission } = this.#services;
+  async #bodyOf(
+    request: Request,
+    account: Account,
+  ): Promise<Result<HeldBody | undefined, Refusal>> {
     if (request.method === "GET" || request.method === "HEAD") return succeed(undefined);
     const bytes = this.#bodies.get(request);
-    if (bytes === undefined) return readBody(this.#services, request, this.#config.bodyBytesMax);
-    if (!admission.reserve(bytes.length)) return fail(admission.overloaded());
+    if (bytes === undefined)
+      return readBody(this.#services, request, account, this.#config.bodyBytesMax);
+    if (!account.reserve(bytes.length)) return fail(account.overloaded());
     return succeed({ bytes, reserved: bytes.length });
   }
 

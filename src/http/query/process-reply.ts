@@ -1,11 +1,17 @@
 // Answers a query, join or SQL request through a child process: sends the process the records that it asks for, and relays its reply.
 
-import { limits } from "../../config/mod.ts";
 import { fail, type Result } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../queries/mod.ts";
 import { putSlice } from "../../queries/mod.ts";
-import { type HeldTopic, outcomeOf, readChunk, readGate } from "../../serving/mod.ts";
+import {
+  type HeldTopic,
+  outcomeOf,
+  overloaded,
+  readChunk,
+  readGate,
+  scopeOfGrant,
+} from "../../serving/mod.ts";
 import { PieceReply } from "../reply/piece-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -57,17 +63,19 @@ export function answerByProcess(
   call: Call,
   work: ProcessWork,
 ): Promise<Outcome> {
-  const { stats } = services;
-  if (stats.streams >= limits.STREAM_REQUESTS_MAX)
+  const { runningQueries } = services;
+  const { limit } = runningQueries;
+  const scope = scopeOfGrant(call.grant);
+  if (!limit.fits(scope))
     return Promise.resolve(
-      fail(refuse("overloaded", `More than ${limits.STREAM_REQUESTS_MAX} queries are running`)),
+      fail(overloaded(limit, scope, `More than ${limit.table.max} queries are running`)),
     );
-  stats.streams += 1;
-  const reply = new PieceReply(services, TYPES[work.form], work.form === "lines");
+  runningQueries.add(scope, 1);
+  const reply = new PieceReply(services, scope, TYPES[work.form], work.form === "lines");
   run(services, call, work, reply)
     .catch((error: unknown) => reply.reject(error))
     .finally(() => {
-      stats.streams -= 1;
+      runningQueries.add(scope, -1);
     });
   return reply.outcome;
 }

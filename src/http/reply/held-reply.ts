@@ -4,6 +4,7 @@
 
 import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { textReply } from "./replies.ts";
@@ -12,27 +13,28 @@ import { streamedReply } from "./streamed-reply.ts";
 const encoder = new TextEncoder();
 
 /** Replies with a JSON object of any size. */
-export const largeJsonReply = (services: HttpServices, body: unknown): Outcome =>
-  largeTextReply(services, JSON.stringify(body));
+export const largeJsonReply = (services: HttpServices, scope: Scope, body: unknown): Outcome =>
+  largeTextReply(services, scope, JSON.stringify(body));
 
 /** Replies with JSON text of any size. */
-export function largeTextReply(services: HttpServices, json: string): Outcome {
+export function largeTextReply(services: HttpServices, scope: Scope, json: string): Outcome {
   if (json.length <= limits.SMALL_REPLY_BYTES) return succeed(textReply(json));
   const bytes = encoder.encode(`${json}\n`);
   const pieces: Uint8Array[] = [];
   for (let at = 0; at < bytes.length; at += limits.CONSUME_STEP_BYTES)
     pieces.push(bytes.subarray(at, at + limits.CONSUME_STEP_BYTES));
-  return heldReply(services, pieces, "application/json");
+  return heldReply(services, scope, pieces, "application/json");
 }
 
 /** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */
 export function piecesReply(
   services: HttpServices,
+  scope: Scope,
   pieces: readonly Uint8Array[],
   contentType: string,
 ): Outcome {
   const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  if (bytes > limits.SMALL_REPLY_BYTES) return heldReply(services, pieces, contentType);
+  if (bytes > limits.SMALL_REPLY_BYTES) return heldReply(services, scope, pieces, contentType);
   const headers = { "content-type": contentType };
   return succeed(new Response(Buffer.concat(pieces), { headers }));
 }
@@ -44,11 +46,12 @@ export function piecesReply(
  */
 export function heldReply(
   { replyMemory, alarms, logger }: HttpServices,
+  scope: Scope,
   pieces: readonly Uint8Array[],
   contentType: string,
   reuse?: (piece: Uint8Array) => void,
 ): Outcome {
-  if (!replyMemory.hasRoom()) return fail(replyMemory.overloaded());
+  if (!replyMemory.hasRoom(scope)) return fail(replyMemory.overloaded(scope));
   let left: readonly Uint8Array[] = pieces;
   /** The chunk of the reply that the HTTP server is sending. */
   let underWay: Uint8Array | undefined;
@@ -57,7 +60,7 @@ export function heldReply(
   let cancelStall = (): void => undefined;
   let cutOff = (): void => undefined;
   const bytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
-  const held = replyMemory.hold(bytes, () => cutOff());
+  const held = replyMemory.hold(scope, bytes, () => cutOff());
   const release = (): void => {
     cancelStall();
     left = [];

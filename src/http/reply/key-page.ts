@@ -104,7 +104,7 @@ export async function pageOfKeys(
   const { broker, reading } = services;
   let keys: ShownKey[] = [];
   // At the memory limit for replies, return a short page instead of an error: the client can continue with the next page.
-  const bytesMax = services.replyMemory.hasRoom()
+  const bytesMax = services.replyMemory.hasRoom(services.shares.ownerOfName(namespace))
     ? limits.CONSUME_BYTES_DEFAULT
     : limits.SMALL_REPLY_BYTES;
   let bytes = 0;

@@ -5,6 +5,7 @@ import { type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import type { LeasedMessage } from "../../model/queue.ts";
 import type { RecordCursor } from "../../model/record.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { LeaseVisitor } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { heldReply } from "./held-reply.ts";
@@ -13,17 +14,20 @@ import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-wr
 /** Builds the JSON reply to a work queue's lease request from the records of the leased messages. */
 export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   readonly #services: HttpServices;
+  readonly #scope: Scope;
   readonly #writer = new RecordWriter();
   #count = 0;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
   constructor(
     services: HttpServices,
+    scope: Scope,
     results: readonly object[] | undefined,
     encoding: Encoding = "text",
   ) {
     this.#writer.reset(0, encoding);
     this.#services = services;
+    this.#scope = scope;
     const shown = results === undefined ? "" : `"results":${JSON.stringify(results)},`;
     this.#writer.text(`{"ok":true,${shown}"messages":[`);
   }
@@ -46,7 +50,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     const reply =
       writer.length <= limits.SMALL_REPLY_BYTES
         ? succeed(writer.copy())
-        : heldReply(this.#services, [writer.take()], "application/json", reuseMemory);
+        : heldReply(this.#services, this.#scope, [writer.take()], "application/json", reuseMemory);
     endWriter(writer);
     return reply;
   }

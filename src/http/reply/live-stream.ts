@@ -3,6 +3,7 @@
 // is disconnected, and can resume where it was.
 
 import { limits } from "../../config/mod.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { Held } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
@@ -47,10 +48,11 @@ type Controller = ReadableStreamDefaultController<Uint8Array>;
  */
 export function openStream(
   services: Services,
+  scope: Scope,
   source: StreamSource,
   expiresMs = Infinity,
 ): ReadableStream<Uint8Array> {
-  const stream = new LiveStream(services, source, expiresMs);
+  const stream = new LiveStream(services, scope, source, expiresMs);
   return new ReadableStream<Uint8Array>(
     { pull: (controller) => stream.pull(controller), cancel: () => stream.close() },
     // No read-ahead: each chunk of the stream is built only after the previous chunk was sent.
@@ -60,6 +62,7 @@ export function openStream(
 
 class LiveStream {
   readonly #services: Services;
+  readonly #scope: Scope;
   readonly #source: StreamSource;
   readonly #expiresMs: number;
   #isOpen = true;
@@ -69,11 +72,12 @@ class LiveStream {
   /** The memory reservation for the chunk that the stream's client is reading. */
   #held: Held | undefined;
 
-  constructor(services: Services, source: StreamSource, expiresMs: number) {
+  constructor(services: Services, scope: Scope, source: StreamSource, expiresMs: number) {
     this.#expiresMs = expiresMs;
     this.#services = services;
     this.#source = source;
-    services.longPolls.streams += 1;
+    this.#scope = scope;
+    services.longPolls.countStream(scope, 1);
   }
 
   async pull(controller: Controller): Promise<void> {
@@ -114,7 +118,7 @@ class LiveStream {
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    this.#services.longPolls.streams -= 1;
+    this.#services.longPolls.countStream(this.#scope, -1);
     this.#cancelStall();
     this.#held?.release();
     this.#wake();
@@ -130,7 +134,7 @@ class LiveStream {
       this.close();
       controller.error(new Error("The client read nothing for too long"));
     };
-    this.#held = replyMemory.hold(piece.length, cutOff);
+    this.#held = replyMemory.hold(this.#scope, piece.length, cutOff);
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, cutOff);
   }
 

@@ -4,6 +4,7 @@
 import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { piecesReply } from "./held-reply.ts";
@@ -12,6 +13,7 @@ import { streamedReply } from "./streamed-reply.ts";
 /** Streams one reply to its client chunk by chunk, with backpressure. */
 export class PieceReply {
   readonly #services: HttpServices;
+  readonly #scope: Scope;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #hasErrorLine: boolean;
   readonly #outcome = Promise.withResolvers<Outcome>();
@@ -23,8 +25,9 @@ export class PieceReply {
   #isGone = false;
 
   /** @param hasErrorLine Whether an error after the first chunk is sent as a last line. Otherwise the connection is closed. */
-  constructor(services: HttpServices, contentType: string, hasErrorLine: boolean) {
+  constructor(services: HttpServices, scope: Scope, contentType: string, hasErrorLine: boolean) {
     this.#services = services;
+    this.#scope = scope;
     this.#headers = { "content-type": contentType };
     this.#hasErrorLine = hasErrorLine;
   }
@@ -44,7 +47,12 @@ export class PieceReply {
   /** Sends the last chunk and ends the streamed reply. */
   async end(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<void> {
     if (this.#controller === undefined) {
-      const reply = piecesReply(this.#services, [piece], this.#headers["content-type"] ?? "");
+      const reply = piecesReply(
+        this.#services,
+        this.#scope,
+        [piece],
+        this.#headers["content-type"] ?? "",
+      );
       if (reply.ok)
         for (const [name, value] of Object.entries(headers)) reply.value.headers.set(name, value);
       this.#outcome.resolve(reply);
@@ -98,7 +106,7 @@ export class PieceReply {
   async #enqueue(piece: Uint8Array): Promise<void> {
     const { alarms, replyMemory } = this.#services;
     const cancelStall = alarms.after(limits.STREAM_STALL_MS, () => this.#cutOff());
-    const held = replyMemory.hold(piece.length, () => {
+    const held = replyMemory.hold(this.#scope, piece.length, () => {
       held.release();
       this.#cutOff();
     });

@@ -4,6 +4,7 @@ import { limits } from "../../config/mod.ts";
 import type { DamagedRecords } from "../../lib/fatal.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import type { RecordCursor } from "../../model/record.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { Fetched, Held, PagePart, PageVisitor } from "../../serving/mod.ts";
 import { FairPage } from "../../serving/mod.ts";
 import { damageRefusal, type Outcome } from "../route.ts";
@@ -27,6 +28,7 @@ interface PageLimits {
  */
 export function replyWithPage(
   services: HttpServices,
+  scope: Scope,
   { topic, parts }: Fetched,
   { limit, max_bytes: maxBytes, encoding = "text" }: PageLimits,
   endOf: () => string,
@@ -35,13 +37,14 @@ export function replyWithPage(
     records: limit ?? limits.CONSUME_RECORDS_DEFAULT,
     bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
   };
-  const json = new JsonPage(services, parts, encoding, endOf);
+  const json = new JsonPage(services, scope, parts, encoding, endOf);
   return new FairPage(services, topic, parts, max, json).read();
 }
 
 /** Builds one page of records: the reply to a consume request. */
 class JsonPage implements PageVisitor<Outcome> {
   readonly #services: HttpServices;
+  readonly #scope: Scope;
   readonly #parts: readonly PagePart[];
   readonly #endOf: () => string;
   readonly #writer: RecordWriter;
@@ -52,11 +55,13 @@ class JsonPage implements PageVisitor<Outcome> {
 
   constructor(
     services: HttpServices,
+    scope: Scope,
     parts: readonly PagePart[],
     encoding: Encoding,
     endOf: () => string,
   ) {
     this.#services = services;
+    this.#scope = scope;
     this.#parts = parts;
     this.#endOf = endOf;
     this.#writer = new RecordWriter().reset(0, encoding);
@@ -78,10 +83,10 @@ class JsonPage implements PageVisitor<Outcome> {
     const { replyMemory } = this.#services;
     const piece = this.#writer.take();
     this.#pieces.push(piece);
-    this.#held ??= replyMemory.hold(0, () => undefined);
+    this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
     this.#held.add(piece.buffer.byteLength);
     // At the memory limit for replies, return a short page instead of an error: the client can continue with the next page.
-    return replyMemory.hasRoom();
+    return replyMemory.hasRoom(this.#scope);
   }
 
   drop(): void {
@@ -102,7 +107,13 @@ class JsonPage implements PageVisitor<Outcome> {
     const reply =
       this.#pieces.length === 0 && writer.length <= limits.SMALL_REPLY_BYTES
         ? succeed(bytesReply(writer.view()))
-        : heldReply(services, [...this.#pieces, writer.take()], "application/json", reuseMemory);
+        : heldReply(
+            services,
+            this.#scope,
+            [...this.#pieces, writer.take()],
+            "application/json",
+            reuseMemory,
+          );
     endWriter(writer);
     if (reply.ok) withLogId(reply.value, services.broker.logId);
     return reply;

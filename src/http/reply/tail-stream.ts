@@ -7,6 +7,7 @@ import { DamagedRecords } from "../../lib/fatal.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import type { ErrorCode, Refusal } from "../../model/errors.ts";
 import { RecordCursor } from "../../model/record.ts";
+import type { Scope } from "../../model/scopes.ts";
 import {
   ColdPartitions,
   type HeldTopic,
@@ -26,6 +27,7 @@ export type TailForm = "events" | "lines" | "raw";
 
 /** The parameters of a tail (streaming read): the topic and partition to follow, and the output format. */
 export interface TailRequest {
+  readonly scope: Scope;
   readonly name: string;
   /** The partition whose records are streamed. Undefined: all partitions. */
   readonly partition: number | undefined;
@@ -130,7 +132,7 @@ export class TailSource implements StreamSource {
     // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
     if (next === "removed") return this.end("offset_out_of_range");
     if (topic === undefined || next === undefined) return undefined;
-    await this.#services.replyMemory.room();
+    await this.#services.replyMemory.room(this.#request.scope);
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece) : (piece ?? "look again");
   }

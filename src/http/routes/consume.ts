@@ -8,8 +8,9 @@ import { unitWarnings } from "../../lib/time-number.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { Fetched, PagePart } from "../../serving/mod.ts";
-import { fetchRecords, sinceOf } from "../../serving/mod.ts";
+import { fetchRecords, scopeOfGrant, sinceOf } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
@@ -107,7 +108,9 @@ function consume(
     joining: member === undefined ? undefined : { member, sessionMs, held },
   };
   return fetchRecords(services, request, (fetched) =>
-    fetched === undefined ? noRecords(path, query) : reply(services, path, query, fetched),
+    fetched === undefined
+      ? noRecords(path, query)
+      : reply(services, scopeOfGrant(call.grant), path, query, fetched),
   );
 }
 
@@ -149,6 +152,7 @@ const noRecords = (path: Path, query: Query): Outcome =>
 /** Answers a consume request with the records that are available now. */
 function reply(
   services: HttpServices,
+  scope: Scope,
   path: Path,
   query: Query,
   fetched: Fetched,
@@ -161,6 +165,7 @@ function reply(
     const committed = broker.committedOffset(topic.id, only.partition, path.group) ?? null;
     return replyWithPage(
       services,
+      scope,
       fetched,
       query,
       () => `,"next_offset":${only.nextOffset},"committed_offset":${committed}${warned}`,
@@ -172,7 +177,7 @@ function reply(
   const isAsked = ({ partition }: PagePart): boolean =>
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;
-  return replyWithPage(services, fetched, query, () => {
+  return replyWithPage(services, scope, fetched, query, () => {
     const moved = parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part));
     const next = moved.map(({ partition, nextOffset }) => `"${partition}":${nextOffset}`);
     const commit = moved

@@ -5,7 +5,13 @@ import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { unitWarnings } from "../../lib/time-number.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { findTopic, partitionsOf, readGate, topicRefusal } from "../../serving/mod.ts";
+import {
+  findTopic,
+  partitionsOf,
+  readGate,
+  scopeOfGrant,
+  topicRefusal,
+} from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { isDryRunUrl } from "../guards.ts";
 import { groupsOf, listGroups, membersOf, showGroup } from "../reply/group-page.ts";
@@ -121,7 +127,11 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
       (topic === undefined || name === topic) && call.grant?.covers(name) === true;
     const page = { after, limit, hasQueues, hasMembers };
     const { groups, nextAfter } = await listGroups(services, covers, page);
-    return largeJsonReply(services, { ok: true, groups, next_after: nextAfter });
+    return largeJsonReply(services, scopeOfGrant(call.grant), {
+      ok: true,
+      groups,
+      next_after: nextAfter,
+    });
   }),
   guarded(services, LIST, (call) => {
     const query = checkQuery(GroupListQuery, call.request.url);
@@ -132,7 +142,11 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     if (!topic.ok) return topic;
     const { after, limit = limits.GROUP_LIST_MAX } = query.value;
     const { groups, nextAfter } = groupsOf(topic.value, { after, limit });
-    return largeJsonReply(services, { ok: true, groups, next_after: nextAfter });
+    return largeJsonReply(services, scopeOfGrant(call.grant), {
+      ok: true,
+      groups,
+      next_after: nextAfter,
+    });
   }),
   guarded(services, GET, async (call) => {
     const path = checkWithGroup(services, call.params, (values) => checkPath(GroupPath, values));
@@ -151,7 +165,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     if (offsets.every((offset) => offset === undefined) && !joined?.members)
       return fail(refuse("not_found", `Topic ${topic.value.name} has no group ${group}`));
     const shown = await showGroup(services, topic.value, group);
-    return largeJsonReply(services, { ok: true, ...shown, ...joined });
+    return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, ...shown, ...joined });
   }),
   guarded(services, RESET, (call) =>
     withJson(services, call, ResetGroupBody, (body) => reset(services, call, body)),

@@ -3,10 +3,10 @@
 import type { InferOutput } from "valibot";
 import { fail, succeed } from "../../lib/result.ts";
 import { refuse } from "../../model/errors.ts";
-import { readGate } from "../../serving/mod.ts";
+import { readGate, scopeOfGrant } from "../../serving/mod.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import {
   AbortTransactionBody,
   AbortTransactionReply,
@@ -44,13 +44,13 @@ const ABORT: RouteDoc = {
 
 /** Creates the routes for the transactions of Kafka producers. */
 export const kafkaTransactionRoutes = (services: HttpServices): readonly Route[] => [
-  guarded(services, LIST, () => list(services)),
+  guarded(services, LIST, (call) => list(services, call)),
   guarded(services, ABORT, (call) =>
     withJson(services, call, AbortTransactionBody, (body) => abort(services, body)),
   ),
 ];
 
-function list(services: HttpServices): Outcome | Promise<Outcome> {
+function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
   const { broker } = services;
@@ -62,7 +62,11 @@ function list(services: HttpServices): Outcome | Promise<Outcome> {
     timeout_ms: timeoutMs,
     partitions,
   }));
-  return largeJsonReply(services, { ok: true, transactions, truncated: open.length > LISTED_MAX });
+  return largeJsonReply(services, scopeOfGrant(call.grant), {
+    ok: true,
+    transactions,
+    truncated: open.length > LISTED_MAX,
+  });
 }
 
 async function abort(

@@ -8,7 +8,8 @@ import { decodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
-import { readGate } from "../../serving/mod.ts";
+import type { Scope } from "../../model/scopes.ts";
+import { readGate, scopeOfGrant } from "../../serving/mod.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
 import {
@@ -52,7 +53,7 @@ function open(
   const from = firstBatch(request, first, lastSyncedBatchId + 1);
   if (!from.ok) return from;
   const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
-  const crowded = services.longPolls.refusal;
+  const crowded = services.longPolls.refusalOf(scopeOfGrant(grant));
   if (crowded !== undefined) return fail(crowded);
   const begin = (found: KeyChangesFound): Outcome => {
     const isGone = isMissing(found, from.value);
@@ -60,7 +61,12 @@ function open(
     if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));
     // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
     const next = isFromStart && (isGone || !isResumed) ? undefined : from.value;
-    const stream = openStream(services, new Watch(services, asked, next), grant?.expiresMs);
+    const stream = openStream(
+      services,
+      scopeOfGrant(grant),
+      new Watch(services, scopeOfGrant(grant), asked, next),
+      grant?.expiresMs,
+    );
     return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
   };
   // Check first whether the log still has the requested changes, because an error status cannot be sent after the stream
@@ -97,6 +103,7 @@ const encoder = new TextEncoder();
 class Watch implements StreamSource {
   readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
   readonly #services: HttpServices;
+  readonly #scope: Scope;
   readonly #asked: WatchRequest;
   #nextIndex: number;
   /** The last key sent to the watching client, while the initial listing of existing keys is in progress. */
@@ -105,8 +112,14 @@ class Watch implements StreamSource {
   #readyIndex: number | undefined;
 
   /** @param nextIndex The log index at which the watch starts; undefined: send all existing keys first. */
-  constructor(services: HttpServices, asked: WatchRequest, nextIndex: number | undefined) {
+  constructor(
+    services: HttpServices,
+    scope: Scope,
+    asked: WatchRequest,
+    nextIndex: number | undefined,
+  ) {
     this.#services = services;
+    this.#scope = scope;
     this.#asked = asked;
     this.#nextIndex = nextIndex ?? services.broker.appliedBatchId + 1;
     if (nextIndex === undefined) this.#lastKey = new Uint8Array(0);
@@ -147,7 +160,7 @@ class Watch implements StreamSource {
     if (lifecycle.isStopping) return this.end("stopping");
     // A re-sync may take long, and another node can go on at once.
     if (broker === WAITING_BROKER) return this.end("not_ready");
-    await replyMemory.room();
+    await replyMemory.room(this.#scope);
     if (this.#lastKey !== undefined) {
       const keys = await this.#keysAfter(this.#lastKey);
       if (keys === undefined) return this.end("not_ready");

@@ -6,7 +6,7 @@ import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import type { KvWrite } from "../../model/kv.ts";
-import { type Grant, namespaceRefusal } from "../../serving/mod.ts";
+import { type Grant, namespaceRefusal, scopeOfGrant } from "../../serving/mod.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { keyPlaceOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
@@ -265,7 +265,7 @@ function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
     if (found === undefined) return noKey(key, services.broker.hasExpired(namespace, key));
     if (isMeta) return succeed(metaReply(services, found));
     const shown = shownValue(found.value, query.value.encoding);
-    return largeJsonReply(services, { ...shown, cas: found.cas });
+    return largeJsonReply(services, scopeOfGrant(call.grant), { ...shown, cas: found.cas });
   };
   return confirmed(services, query.value, answer);
 }
@@ -302,7 +302,11 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
       ? namedKeys(services, namespace, keys, encoding)
       : pageOfKeys(services, namespace, query.value));
     return page.ok
-      ? largeJsonReply(services, { ok: true, ...page.value, batch_id: batchId })
+      ? largeJsonReply(services, scopeOfGrant(call.grant), {
+          ok: true,
+          ...page.value,
+          batch_id: batchId,
+        })
       : page;
   });
 }

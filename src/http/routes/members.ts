@@ -3,7 +3,7 @@
 import { fail, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { refuse } from "../../model/errors.ts";
-import { findTopic } from "../../serving/mod.ts";
+import { findTopic, scopeOfGrant } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
@@ -86,7 +86,11 @@ export const memberRoutes = (services: HttpServices): readonly Route[] => [
         },
       }),
     }));
-    return largeJsonReply(services, { ok: true, generation: all[0]?.generation ?? null, members });
+    return largeJsonReply(services, scopeOfGrant(grant), {
+      ok: true,
+      generation: all[0]?.generation ?? null,
+      members,
+    });
   }),
   guarded(services, KEEP, ({ params, request }) => {
     const path = checkWithGroup(services, params, (values) => checkPath(MemberPath, values));

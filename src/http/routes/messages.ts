@@ -17,6 +17,7 @@ import {
   type Position,
   partitionsOf,
   readGate,
+  scopeOfGrant,
 } from "../../serving/mod.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
@@ -71,7 +72,8 @@ export const messageRoutes = (services: HttpServices): readonly Route[] => [
 function topicOf(services: HttpServices, call: Call, partition = 0): Result<HeldTopic, Refusal> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
-  if (!services.replyMemory.hasRoom()) return fail(services.replyMemory.overloaded());
+  if (!services.replyMemory.hasRoom(scopeOfGrant(call.grant)))
+    return fail(services.replyMemory.overloaded(scopeOfGrant(call.grant)));
   const { topic: name = "" } = call.params;
   const topic = findReadable(services, call.grant, name, partition);
   if (!topic.ok) return topic;
@@ -89,7 +91,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const isBackward = query.order !== "oldest";
   const matches = filterOf(query);
   const untilMs = performance.now() + limits.BROWSE_MS_MAX;
-  const held = services.replyMemory.hold(0, () => undefined);
+  const held = services.replyMemory.hold(scopeOfGrant(call.grant), 0, () => undefined);
   const source = { topic: topic.value, reading: services.reading };
   const { items, to, reachedMs } = await browse(source, {
     from: from.value,
@@ -106,10 +108,10 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
       records >= limits.BROWSE_RECORDS_MAX ||
       bytes >= limits.BROWSE_BYTES_MAX ||
       performance.now() > untilMs ||
-      !services.replyMemory.hasRoom(),
+      !services.replyMemory.hasRoom(scopeOfGrant(call.grant)),
   }).finally(held.release);
   const [older, newer] = isBackward ? [to, from.value] : [from.value, to];
-  return largeJsonReply(services, {
+  return largeJsonReply(services, scopeOfGrant(call.grant), {
     ok: true,
     messages: items,
     count: items.length,
@@ -201,7 +203,7 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
           `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
         ),
       )
-    : largeJsonReply(services, { ok: true, message });
+    : largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, message });
 }
 
 /** About the memory of a listed message besides its value. */

@@ -98,7 +98,8 @@ class BatchHandler implements WriteHandler {
       resultsBytes(read.value),
       Math.max(0, admission.bytesMax - 2 * body.length),
     );
-    if (!admission.reserve(held)) return admission.overloaded();
+    const account = waiters.accountOf(slot);
+    if (!account.reserve(held)) return account.overloaded();
     waiters.hold(slot, held);
     const { note, maker } = newReply(traffic.of(topic.id), body.length);
     waiters.mark(slot, maker, query.hasTiming);

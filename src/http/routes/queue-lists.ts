@@ -4,7 +4,7 @@ import type { Job } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { decodeText } from "../../lib/bytes.ts";
 import { fail } from "../../lib/result.ts";
-import { topicRefusal } from "../../serving/mod.ts";
+import { scopeOfGrant, topicRefusal } from "../../serving/mod.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
@@ -69,7 +69,7 @@ function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
   });
   const last = names.length > limit ? names[limit - 1] : undefined;
   const next = last === undefined ? null : `${last.topic}/${last.group}`;
-  return largeJsonReply(services, { ok: true, queues, next_after: next });
+  return largeJsonReply(services, scopeOfGrant(grant), { ok: true, queues, next_after: next });
 }
 
 async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
@@ -85,7 +85,7 @@ async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
   if (!queue.ok) return queue;
   const jobs: object[] = [];
   const page = (next: string | null): Outcome =>
-    largeJsonReply(services, { ok: true, jobs, next_after: next });
+    largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, jobs, next_after: next });
   const lateMs = performance.now() + limits.JOB_SEARCH_MS_MAX;
   let from = { partition: after?.partition ?? 0, offset: (after?.offset ?? -1) + 1 };
   for (;;) {

@@ -12,6 +12,7 @@ import {
   createOnDemand,
   type LeaseRequest,
   leaseMessages,
+  scopeOfGrant,
   topicRefusal,
 } from "../../serving/mod.ts";
 import { type Answer, type Client, type Operation, operationRoute } from "../operation.ts";
@@ -258,7 +259,7 @@ function list(services: HttpServices, call: Call): Outcome {
     leased_until_ms: isLeased ? message.leasedUntilMs : null,
     ready_ms: message.readyMs,
   }));
-  return largeJsonReply(services, { ok: true, messages });
+  return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, messages });
 }
 
 /** A checked request for messages. */
@@ -273,15 +274,24 @@ function checkLease(call: Call, body: InferOutput<typeof LeaseBody>): Result<Lea
   const query = checkQuery(LeaseQuery, call.request.url);
   if (!query.ok) return query;
   const { ack: acks = [], wait_ms: waitMs = 0, encoding = query.value.encoding } = body;
-  return succeed({ topic, group, limit, leaseMs, acks, waitMs, encoding });
+  return succeed({
+    scope: scopeOfGrant(call.grant),
+    topic,
+    group,
+    limit,
+    leaseMs,
+    acks,
+    waitMs,
+    encoding,
+  });
 }
 
 function lease(services: HttpServices, checked: Lease, { signal }: Client): Promise<Answer> {
-  const { topic, group, limit, leaseMs, acks, waitMs, encoding } = checked;
-  const request = { topic, group, limit, leaseMs, acks, waitMs, signal };
+  const { scope, topic, group, limit, leaseMs, acks, waitMs, encoding } = checked;
+  const request = { scope, topic, group, limit, leaseMs, acks, waitMs, signal };
   return leaseMessages(services, request, (outcomes) => {
     const results = outcomes?.map((outcome, i) => ({ lease: acks[i], outcome }));
-    return new LeasedRecords(services, results, encoding);
+    return new LeasedRecords(services, scope, results, encoding);
   });
 }
 

@@ -11,6 +11,7 @@ import {
   outcomeOf,
   partitionsOf,
   readGate,
+  scopeOfGrant,
   sinceOf,
 } from "../../serving/mod.ts";
 import { formOf } from "../query/process-reply.ts";
@@ -127,7 +128,7 @@ async function tail(
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
   const start = await startOf(services, call, path, query);
   if (!start.ok) return retryLater(call.request, start);
-  const crowded = services.longPolls.refusal;
+  const crowded = services.longPolls.refusalOf(scopeOfGrant(call.grant));
   if (crowded !== undefined) return retryLater(call.request, fail(crowded));
   const headers = {
     ...EVENT_HEADERS,
@@ -136,6 +137,7 @@ async function tail(
   };
   if (call.request.method === "HEAD") return succeed(new Response(null, { headers }));
   const request = {
+    scope: scopeOfGrant(call.grant),
     name: path.topic,
     partition: path.partition,
     form,
@@ -143,7 +145,11 @@ async function tail(
     isRelative: query.offset === undefined && !call.request.headers.get("last-event-id"),
   };
   const source = new TailSource(services, request, start.value);
-  return succeed(streamedReply(openStream(services, source, call.grant?.expiresMs), { headers }));
+  return succeed(
+    streamedReply(openStream(services, scopeOfGrant(call.grant), source, call.grant?.expiresMs), {
+      headers,
+    }),
+  );
 }
 
 /**

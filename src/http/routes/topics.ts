@@ -5,6 +5,7 @@ import { onlyOutcome } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { RETENTION_ALL_TOPICS } from "../../model/command-codec.ts";
+import type { Scope } from "../../model/scopes.ts";
 import {
   findTopic,
   type HeldTopic,
@@ -12,6 +13,7 @@ import {
   newTopicDefaults,
   readGate,
   recordsGate,
+  scopeOfGrant,
   topicRefusal,
 } from "../../serving/mod.ts";
 import type { SettingChanges } from "../../topics/mod.ts";
@@ -148,7 +150,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
         name.toLowerCase().includes(part) &&
         call.grant?.covers(name) === true,
     );
-    return listTopics(services, names, query.value);
+    return listTopics(services, scopeOfGrant(call.grant), names, query.value);
   }),
   guarded(services, GET, (call) => {
     const refusal = readGate(services);
@@ -160,7 +162,11 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     const elsewhere = recordsGate(services, topic.value);
     if (elsewhere?.code === "redirect_to_leader" && services.forwarder?.takes(call.request))
       return fail(elsewhere);
-    return largeTextReply(services, `${describe(services, topic.value)},"ok":true}`);
+    return largeTextReply(
+      services,
+      scopeOfGrant(call.grant),
+      `${describe(services, topic.value)},"ok":true}`,
+    );
   }),
   guarded(services, CONFIGURE, (call) =>
     withJson(services, call, TopicSettingsBody, async ({ settings }) => {
@@ -173,7 +179,11 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       );
       const topic = changed.ok ? findTopic(services, call.grant, name) : changed;
       if (!topic.ok) return topic;
-      return largeTextReply(services, `${describe(services, topic.value)},"ok":true}`);
+      return largeTextReply(
+        services,
+        scopeOfGrant(call.grant),
+        `${describe(services, topic.value)},"ok":true}`,
+      );
     }),
   ),
   guarded(services, DELETE, async (call) => {
@@ -199,6 +209,7 @@ const changesOf = (settings: Readonly<Record<string, unknown>>): SettingChanges 
 /** Builds the topic listing one topic at a time, so that other requests can run in between. Ends early when the reply becomes large. */
 async function listTopics(
   services: HttpServices,
+  scope: Scope,
   matching: readonly string[],
   { after = "", limit = limits.TOPIC_LIST_MAX, brief }: InferOutput<typeof TopicListQuery>,
 ): Promise<Outcome> {
@@ -224,7 +235,7 @@ async function listTopics(
   }
   const isTruncated = looked < topics.length;
   const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${matching.length}}`;
-  return largeTextReply(services, text);
+  return largeTextReply(services, scope, text);
 }
 
 /** Describes a topic as JSON text without the closing brace, so that the caller can append fields. */

@@ -206,7 +206,7 @@ const OWN_ROUTES = [
   "POST /broker/settle",
 ];
 
-/** Layout of the memory that all threads share: Int32 fields, then bytes in flight, waiting writes and route counters, each by thread. */
+/** Layout of the memory that all threads share: Int32 fields, then waiting writes and route counters, each by thread. */
 const FIELDS_BYTES = 64;
 const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
@@ -214,21 +214,19 @@ const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 export class SharedNumbers {
   readonly memory: SharedArrayBuffer;
   readonly #fields: Int32Array;
-  readonly #bytes: Float64Array;
   readonly #writes: Float64Array;
   readonly #counts: Float64Array;
 
   /** @param memory The shared buffer that another thread created; undefined: a new buffer is allocated. */
   constructor(
-    memory = new SharedArrayBuffer(FIELDS_BYTES + 8 * (2 + THREAD_NUMBERS) * (THREADS_MAX + 1)),
+    memory = new SharedArrayBuffer(FIELDS_BYTES + 8 * (1 + THREAD_NUMBERS) * (THREADS_MAX + 1)),
   ) {
     this.memory = memory;
     this.#fields = new Int32Array(memory, 0, FIELDS_BYTES / 4);
     const numbers = new Float64Array(memory, FIELDS_BYTES);
     const threads = THREADS_MAX + 1;
-    this.#bytes = numbers.subarray(0, threads);
-    this.#writes = numbers.subarray(threads, 2 * threads);
-    this.#counts = numbers.subarray(2 * threads);
+    this.#writes = numbers.subarray(0, threads);
+    this.#counts = numbers.subarray(threads);
   }
 
   /** Whether this node accepts writes at the moment. */
@@ -247,17 +245,6 @@ export class SharedNumbers {
 
   set topicsState(state: number) {
     Atomics.store(this.#fields, 1, state);
-  }
-
-  /** Bytes of request bodies that all threads but `except` hold. */
-  bytesInFlight(except: number): number {
-    let bytes = 0;
-    for (let i = 0; i <= THREADS_MAX; i++) if (i !== except) bytes += this.#bytes[i] as number;
-    return bytes;
-  }
-
-  setBytesInFlight(thread: number, bytes: number): void {
-    this.#bytes[thread] = bytes;
   }
 
   /** Number of writes that wait for their outcome on the HTTP threads. */

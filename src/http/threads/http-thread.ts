@@ -6,11 +6,13 @@ import type { Logger } from "../../lib/logger.ts";
 import { LoopTrace } from "../../lib/loop-trace.ts";
 import { QueueReader, QueueWriter, type TakeFrame } from "../../lib/shared-queue.ts";
 import type { Refusal } from "../../model/errors.ts";
+import { Shares } from "../../model/shares.ts";
 import {
   Admission,
   Alarms,
   Authority,
   type LimiterStates,
+  scopeOfToken,
   Traffic,
   WriteDeadlines,
 } from "../../serving/mod.ts";
@@ -55,7 +57,7 @@ export class HttpThread {
   readonly #alarms = new Alarms();
   readonly #shared: SharedNumbers;
   readonly #thread: number;
-  readonly #admission: Admission;
+  readonly #shares = new Shares();
   readonly #services: { -readonly [Key in keyof WriteServices]: WriteServices[Key] };
   readonly #broker: RemoteBroker;
   readonly #waiters: Waiters;
@@ -79,10 +81,7 @@ export class HttpThread {
       config.docsUrl,
       config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
     );
-    this.#admission = new Admission(config.inflightBytesMax, {
-      others: () => this.#shared.bytesInFlight(thread),
-      changed: (bytes) => this.#shared.setBytesInFlight(thread, bytes),
-    });
+    this.#shares.configure(config.tokens.map(scopeOfToken));
     const sendContinue = (request: Request): void => {
       const client = config.tls === undefined ? this.#server?.requestIP(request) : undefined;
       if (client) post({ kind: "continue", address: client.address, port: client.port });
@@ -92,7 +91,7 @@ export class HttpThread {
     this.#in = new QueueReader(start.toHttp, this.#take, wake);
     this.#broker = new RemoteBroker(this.#out, this.#send, this.#shared);
     this.#waiters = new Waiters({
-      admission: this.#admission,
+      shares: this.#shares,
       alarms: this.#alarms,
       errors: this.#errors,
       waitersMax: waitersPerThread(start.threads),
@@ -102,7 +101,7 @@ export class HttpThread {
       logger,
       broker: this.#broker,
       alarms: this.#alarms,
-      admission: this.#admission,
+      admission: new Admission(config, this.#shares, { thread, memory: start.admission }),
       authority: new Authority(config.tokens),
       errors: this.#errors,
       forwarder: undefined,
@@ -170,6 +169,7 @@ export class HttpThread {
   /** Replaces the bearer tokens that this HTTP thread accepts. The first call comes before the thread listens. */
   useTokens(tokens: readonly Token[], limiters: LimiterStates): void {
     this.#services.authority = new Authority(tokens, undefined, limiters);
+    this.#shares.configure(tokens.map(scopeOfToken));
   }
 
   /** At shutdown, answers all writes that wait on this HTTP thread with the outcome known so far. */

@@ -60,15 +60,6 @@ export class HttpThreads {
     this.#shared.topicsState += 1;
   }
 
-  /** Bytes of request bodies that the HTTP threads hold. */
-  get bytesInFlight(): number {
-    return this.#shared.bytesInFlight(0);
-  }
-
-  setBytesInFlight(bytes: number): void {
-    this.#shared.setBytesInFlight(0, bytes);
-  }
-
   /** Adds the HTTP threads' counters of a route to those of the main thread. */
   countsOf(own: RouteCounts): RouteCounts {
     const others = this.#threads.flatMap(

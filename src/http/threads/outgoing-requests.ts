@@ -8,14 +8,14 @@ import type { Config } from "../../config/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import type { QueueWriter } from "../../lib/shared-queue.ts";
 import type { Refusal } from "../../model/errors.ts";
-import type { Authority } from "../../serving/mod.ts";
+import type { Account, Authority } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import type { BodyServices } from "../body/read-body.ts";
 import { bodyCutOff, type HeldBody, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import type { ErrorReplies } from "../errors.ts";
 import { bytesReply, JSON_HEADERS } from "../reply/replies.ts";
-import { grantOf, type Outcome } from "../route.ts";
+import { accountOf, grantOf, type Outcome } from "../route.ts";
 import { targetOf } from "../target.ts";
 import { BODY, type Head, TO_LOG } from "./frames.ts";
 
@@ -33,13 +33,16 @@ interface Open {
   served: (() => void) | undefined;
 }
 
+/** A body, and the account that holds its memory. */
+type Body = HeldBody & { readonly account?: Account | undefined };
+
 /** A frame that waits for space in the flow-control window. */
 interface Queued {
   readonly kind: number;
   /** The frame's second field; the first is the request number. */
   readonly field: number;
   readonly head: Uint8Array;
-  readonly body: HeldBody;
+  readonly body: Body;
 }
 
 /** The flow-control window: bytes of forwarded requests that the main thread may have unread. A single request may be larger. */
@@ -47,7 +50,7 @@ const WINDOW_BYTES = 128 << 10;
 /** Overhead that each request adds to the flow-control window, so that at most 64 small requests are unread. */
 const REQUEST_BYTES = 2 << 10;
 
-const NO_BODY: HeldBody = { bytes: new Uint8Array(0), reserved: 0 };
+const NO_BODY: Body = { bytes: new Uint8Array(0), reserved: 0 };
 /** Replies with these statuses cannot have a body. */
 const NO_CONTENT = [204, 304];
 
@@ -95,9 +98,13 @@ export class OutgoingRequests {
     // Without a valid token the reply does not depend on the body, so the request goes to the main thread without its body.
     if (grantOf(this.#services, request) === undefined)
       return afterBody(alarms, request, await this.#ask(request, headers, NO_BODY));
-    const held = await readBody(this.#services, request, config.bodyBytesMax);
+    const account = accountOf(this.#services, request);
+    const held = await readBody(this.#services, request, account, config.bodyBytesMax);
     if (!held.ok) return afterBody(alarms, request, errors.reply(held.error, request));
-    return this.#ask(request, plainHeaders(headers, held.value.bytes.length), held.value);
+    return this.#ask(request, plainHeaders(headers, held.value.bytes.length), {
+      ...held.value,
+      account,
+    });
   }
 
   /**
@@ -109,19 +116,19 @@ export class OutgoingRequests {
     bytes: Uint8Array,
     refusal: Refusal,
   ): Promise<Response> | undefined {
-    if (request.signal.aborted || !this.#services.admission.reserve(bytes.length)) return undefined;
+    const account = accountOf(this.#services, request);
+    if (request.signal.aborted || !account.reserve(bytes.length)) return undefined;
     const headers = plainHeaders(request.headers, bytes.length);
-    return this.#ask(request, headers, { bytes, reserved: bytes.length }, refusal);
+    return this.#ask(request, headers, { bytes, reserved: bytes.length, account }, refusal);
   }
 
   /** Has the main thread run a checked operation. @param index Its index in `OPERATIONS`. */
   call(index: number, checked: unknown, request: Request): Promise<Outcome> {
-    const { admission } = this.#services;
     const bytes = Buffer.from(JSON.stringify(checked));
     // Only an operation that must wait for the window stays in this thread's memory.
     const reserved = this.#unreadBytes < WINDOW_BYTES ? 0 : bytes.length;
-    if (reserved > 0 && !admission.reserve(reserved))
-      return Promise.resolve(fail(admission.overloaded()));
+    const account = reserved > 0 ? accountOf(this.#services, request) : undefined;
+    if (account?.reserve(reserved) === false) return Promise.resolve(fail(account.overloaded()));
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     const end = (outcome: Outcome): void => {
       this.calls -= 1;
@@ -130,14 +137,14 @@ export class OutgoingRequests {
     this.calls += 1;
     this.#begin(
       request,
-      { kind: TO_LOG.call, field: index, head: NO_BODY.bytes, body: { bytes, reserved } },
+      { kind: TO_LOG.call, field: index, head: NO_BODY.bytes, body: { bytes, reserved, account } },
       (reply) => end(succeed(reply)),
       (refusal) => end(fail(refusal)),
     );
     return promise;
   }
 
-  #ask(request: Request, headers: Headers, body: HeldBody, refusal?: Refusal): Promise<Response> {
+  #ask(request: Request, headers: Headers, body: Body, refusal?: Refusal): Promise<Response> {
     const { promise, resolve } = Promise.withResolvers<Response>();
     const parts = [request.method, targetOf(request.url), [...headers]];
     const head = Buffer.from(JSON.stringify(refusal === undefined ? parts : [...parts, refusal]));
@@ -180,7 +187,7 @@ export class OutgoingRequests {
       out.bytes.set(head, out.from);
       out.bytes.set(body.bytes, out.from + head.length);
       // From here on, the main thread accounts for the memory of the forwarded request's body.
-      this.#services.admission.release(body.reserved);
+      body.account?.release(body.reserved);
       this.#send();
       this.#unreadBytes += length + REQUEST_BYTES;
       this.#unmarkedBytes += length + REQUEST_BYTES;
@@ -282,7 +289,7 @@ export class OutgoingRequests {
       return;
     }
     this.#queued.delete(number);
-    this.#services.admission.release(queued.body.reserved);
+    queued.body.account?.release(queued.body.reserved);
     open.refuse?.(bodyCutOff());
   }
 

@@ -91,6 +91,7 @@ export class ThreadLink implements WriteOwner {
         toLog,
         toHttp,
         shared: parts.shared.memory,
+        admission: parts.services.admission.memory,
       },
     });
   }

@@ -15,6 +15,8 @@ export interface ThreadStart {
   readonly toLog: SharedArrayBuffer;
   readonly toHttp: SharedArrayBuffer;
   readonly shared: SharedArrayBuffer;
+  /** `Admission.memory` of the main thread. */
+  readonly admission: SharedArrayBuffer;
 }
 
 /** Messages from the main thread to an HTTP thread. */

@@ -89,7 +89,8 @@ async function carryOut<Request, Reply>(
     // A request that is done in part is not repeated: that would report the done part as an error.
     const isRefused = errors?.includes(CODE.notController) && !errors.includes(CODE.none);
     if (reply !== undefined && !isRefused) return reply;
-    if (!(await longPolls.wait(call.signal, AGAIN_MS, () => () => undefined)).ok) break;
+    if (!(await longPolls.wait(call.grant.scope, call.signal, AGAIN_MS, () => () => undefined)).ok)
+      break;
   } while (leftMs() > 0 && !call.signal.aborted && !lifecycle.isStopping);
   reply ??= await here();
   if (leftMs() > 0) return reply;
@@ -112,7 +113,7 @@ async function askLeader(
   const access = grant.allows("full") ? "full" : grant.allows("write") ? "write" : "read";
   let reply: string | undefined;
   let isSent = false;
-  await call.serving.longPolls.wait(call.signal, Math.max(1, waitMs), (wake) => {
+  await call.serving.longPolls.wait(call.grant.scope, call.signal, Math.max(1, waitMs), (wake) => {
     const request = { key, version, body, access, topics: grant.patterns } as const;
     const cancel = call.broker.relay.ask(request, (answer) => {
       reply = answer;

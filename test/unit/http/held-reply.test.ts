@@ -5,6 +5,8 @@ import { expect, spyOn, test } from "bun:test";
 import { limits } from "../../../src/config/mod.ts";
 import { heldReply } from "../../../src/http/reply/held-reply.ts";
 import type { HttpServices } from "../../../src/http/services.ts";
+import { ALL_TOPICS } from "../../../src/model/scopes.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { ReplyMemory } from "../../../src/serving/reply-memory.ts";
 
 /** Fake dependencies of a buffered reply. `expire` simulates a client that has read nothing for too long. */
@@ -14,7 +16,7 @@ function services(bytesMax: number) {
     alarms.add(call);
     return () => alarms.delete(call);
   };
-  const memory = new ReplyMemory(bytesMax, { after });
+  const memory = new ReplyMemory(bytesMax, { after }, new Shares());
   const parts = {
     replyMemory: memory,
     alarms: { after },
@@ -33,7 +35,7 @@ const PIECES = [new Uint8Array(600).fill(97), new Uint8Array(400).fill(98)];
 
 test("a reply arrives completely, and its memory is freed", async () => {
   const { parts, memory } = services(1000);
-  const outcome = heldReply(parts, PIECES, "text/plain");
+  const outcome = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
   if (!outcome.ok) throw new Error("It fits");
 
   expect(memory.bytes).toBe(1000);
@@ -43,9 +45,11 @@ test("a reply arrives completely, and its memory is freed", async () => {
 
 test("a reply without enough memory is refused with `overloaded`", () => {
   const { parts, memory } = services(1000);
-  heldReply(parts, PIECES, "text/plain");
+  heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
 
-  expect(heldReply(parts, PIECES, "text/plain")).toMatchObject({ error: { code: "overloaded" } });
+  expect(heldReply(parts, ALL_TOPICS, PIECES, "text/plain")).toMatchObject({
+    error: { code: "overloaded" },
+  });
   expect(memory.bytes).toBe(1000);
 });
 
@@ -53,10 +57,10 @@ test("if the memory is full, the reply whose client has read nothing for the lon
   let nowMs = 0;
   const clock = spyOn(performance, "now").mockImplementation(() => nowMs);
   try {
-    const memory = new ReplyMemory(100, { after: () => () => undefined });
+    const memory = new ReplyMemory(100, { after: () => () => undefined }, new Shares());
     const cut: string[] = [];
     const hold = (name: string) => {
-      const held = memory.hold(60, () => {
+      const held = memory.hold(ALL_TOPICS, 60, () => {
         cut.push(name);
         held.release();
       });
@@ -65,13 +69,13 @@ test("if the memory is full, the reply whose client has read nothing for the lon
     hold("stands still");
     const reads = hold("reads");
     let isWoken = false;
-    void memory.room()?.then(() => {
+    void memory.room(ALL_TOPICS)?.then(() => {
       isWoken = true;
     });
     nowMs = limits.PRESSED_STALL_MS + 1;
     reads.taken(10);
 
-    expect(memory.hasRoom()).toBe(true);
+    expect(memory.hasRoom(ALL_TOPICS)).toBe(true);
     expect({ cut, bytes: memory.bytes }).toEqual({ cut: ["stands still"], bytes: 50 });
     drainMicrotasks();
     expect(isWoken).toBe(true);
@@ -82,8 +86,8 @@ test("if the memory is full, the reply whose client has read nothing for the lon
 
 test("a reply is ended if its client reads nothing or disconnects", async () => {
   const { parts, memory, expire } = services(2000);
-  const unread = heldReply(parts, PIECES, "text/plain");
-  const left = heldReply(parts, PIECES, "text/plain");
+  const unread = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
+  const left = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
   if (!unread.ok || !left.ok) throw new Error("They fit");
   await left.value.body?.cancel();
   expect(memory.bytes).toBe(1000);

@@ -8,6 +8,8 @@ import {
   StreamEnd,
   type StreamSource,
 } from "../../../src/http/reply/live-stream.ts";
+import { ALL_TOPICS } from "../../../src/model/scopes.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { Lifecycle } from "../../../src/serving/lifecycle.ts";
 import { ReplyMemory } from "../../../src/serving/reply-memory.ts";
 
@@ -20,8 +22,13 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     alarms.add(ring);
     return () => alarms.delete(ring);
   };
-  const replyMemory = new ReplyMemory(1000, { after });
-  const stats = { streams: 0 };
+  const replyMemory = new ReplyMemory(1000, { after }, new Shares());
+  const stats = {
+    streams: 0,
+    countStream: (_: string, change: number) => {
+      stats.streams += change;
+    },
+  };
   const seen = { looks: 0, cutOffs: 0, subscriptions: 0 };
   const source: StreamSource = {
     hello: bytes("hello"),

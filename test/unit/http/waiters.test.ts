@@ -11,6 +11,8 @@ import { RouteStats } from "../../../src/http/stats.ts";
 import { Waiters } from "../../../src/http/waiters.ts";
 import { LoopTrace } from "../../../src/lib/loop-trace.ts";
 import { refuse } from "../../../src/model/errors.ts";
+import { ALL_TOPICS } from "../../../src/model/scopes.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { Admission } from "../../../src/serving/admission.ts";
 import { Alarms } from "../../../src/serving/alarms.ts";
 import { TopicTraffic } from "../../../src/serving/traffic.ts";
@@ -19,10 +21,11 @@ const REQUEST = new Request("http://node:1/broker/topics/t/produce?partition=0")
 
 /** A test fixture: the table of HTTP requests that wait for the broker, with the services that the table needs. */
 class Desk {
-  readonly admission = new Admission(1 << 30);
+  readonly admission = new Admission({ inflightBytesMax: 1 << 30, httpThreads: 0 }, new Shares());
+  readonly account = this.admission.of(ALL_TOPICS);
   readonly alarms = new Alarms();
   readonly waiters = new Waiters({
-    admission: this.admission,
+    shares: new Shares(),
     alarms: this.alarms,
     errors: new ErrorReplies("https://docs.example"),
   });
@@ -31,8 +34,15 @@ class Desk {
 
   /** Adds a write request that the broker has accepted to the table of waiting requests. */
   take(timeoutMs = 60_000, maker = singleReply, hasTiming = false) {
-    this.admission.reserve(10);
-    const slot = this.waiters.open(REQUEST, this.stats, Bun.nanoseconds(), 10, timeoutMs);
+    this.account.reserve(10);
+    const slot = this.waiters.open(
+      REQUEST,
+      this.stats,
+      Bun.nanoseconds(),
+      this.account,
+      10,
+      timeoutMs,
+    );
     const reply = this.waiters.reply(slot);
     this.waiters.mark(slot, maker, hasTiming);
     return { slot, waiter: this.waiters.taken(slot, this.traffic), reply };
@@ -126,7 +136,7 @@ test("a stopping node answers all waiting requests with what it knows", async ()
   using desk = new Desk();
   const stored = desk.take();
   const unknown = desk.take();
-  const coming = desk.waiters.open(REQUEST, desk.stats, Bun.nanoseconds(), 0, 60_000);
+  const coming = desk.waiters.open(REQUEST, desk.stats, Bun.nanoseconds(), desk.account, 0, 60_000);
   const body = desk.waiters.reply(coming);
   desk.say(stored.waiter, 7, 2);
 

@@ -299,7 +299,7 @@ test("a wait whose client has already left ends at once", async () => {
   await using scene = await startScene();
   const { longPolls } = scene.serving;
 
-  await longPolls.wait(AbortSignal.abort(), 3_600_000, () => () => undefined);
+  await longPolls.wait("", AbortSignal.abort(), 3_600_000, () => () => undefined);
 
   expect(longPolls.polls).toBe(0);
 });

@@ -101,7 +101,7 @@ export class Waiters implements WriteOwner {
   /** The refusal when the table has no slot for another write of a scope. */
   refusalOf(scope: Scope): Refusal | undefined {
     const { limit, total } = this.#budget;
-    if (total < this.waitersMax || (total < SLOT_MASK && limit.fits(scope))) return undefined;
+    if (total < SLOT_MASK && limit.fits(scope)) return undefined;
     return overloaded(limit, scope, `More than ${this.waitersMax} writes wait`);
   }
 

@@ -240,7 +240,11 @@ export class Connection implements Line {
   keep(bytes: number): boolean {
     const { kept } = this.shared;
     const more = bytes - this.#keptBytes;
-    if (this.isClosed || (more > 0 && !kept.limit.fits(this.scope, more))) return false;
+    if (this.isClosed) return false;
+    if (more > 0 && !kept.limit.fits(this.scope, more)) {
+      kept.limit.refused(this.scope);
+      return false;
+    }
     this.#release();
     this.#keptBytes = bytes;
     kept.add(this.scope, bytes);

@@ -7,6 +7,7 @@ import { type ByteWriter, encodeText } from "../lib/bytes.ts";
 import type { Logger } from "../lib/logger.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import type { Scope } from "../model/scopes.ts";
 import { MemoryBudget, privateBytes, sum } from "./memory-budget.ts";
 import { MemoryRelease } from "./memory-release.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
@@ -37,6 +38,8 @@ export interface Query {
   /** The query or join and its decoding options (`StreamDetails`), as JSON text. */
   readonly details?: string;
   readonly host: QueryHost;
+  /** The scope for which it counts. A free process goes to the scope that runs fewest. */
+  readonly scope?: Scope;
   /** Milliseconds that the query may take, including the wait for a free query process. */
   readonly timeMsMax: number;
   /** Aborted when the client of the query disconnects. */
@@ -57,6 +60,7 @@ type Interruption =
 
 /** A query that is running, or waits for a free query process. */
 interface Run {
+  readonly scope: Scope | undefined;
   process: QueryProcess | undefined;
   interruption: Interruption | undefined;
   /** Ends the query's wait for a free process. */
@@ -164,6 +168,7 @@ export class QueryProcesses {
     const { timeMsMax, signal } = query;
     this.#queries += 1;
     const run: Run = {
+      scope: query.scope,
       process: undefined,
       interruption: undefined,
       wake: () => undefined,
@@ -339,7 +344,9 @@ export class QueryProcesses {
 
   /** Gives a free query process to the next waiting query, or keeps it in the idle pool for a while. */
   #offer(process: QueryProcess): void {
-    const [next] = this.#waiting;
+    const runningOf = ({ scope }: Run): number =>
+      [...this.#running].filter((run) => run.scope === scope).length;
+    const [next] = [...this.#waiting].sort((one, other) => runningOf(one) - runningOf(other));
     if (next !== undefined && this.#hasRoom()) {
       this.#waiting.delete(next);
       this.#begin(next, process);

@@ -82,7 +82,7 @@ export function answerByProcess(
 
 async function run(
   services: HttpServices,
-  { request: { signal } }: Call,
+  { request: { signal }, grant }: Call,
   { timeMsMax, isLinearizable, open }: ProcessWork,
   reply: PieceReply,
 ): Promise<void> {
@@ -106,7 +106,8 @@ async function run(
     },
     send: (piece, { covers }) => reply.send(piece, headersOf(covers)),
   };
-  const ending = await services.queries.run({ ...query, host, timeMsMax, signal });
+  const scope = services.shares.ownerOf(scopeOfGrant(grant));
+  const ending = await services.queries.run({ ...query, host, scope, timeMsMax, signal });
   if (ending.ok) return reply.end(ending.value.piece, headersOf(ending.value.covers));
   return reply.fail(ending.error);
 }

@@ -52,7 +52,11 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     ...own,
   };
   const services = { alarms: { after }, replyMemory, longPolls: stats, lifecycle: new Lifecycle() };
-  const reader = openStream(services as unknown as Parameters<typeof openStream>[0], source);
+  const reader = openStream(
+    services as unknown as Parameters<typeof openStream>[0],
+    ALL_TOPICS,
+    source,
+  );
   const ring = () => {
     for (const call of [...alarms]) call();
   };

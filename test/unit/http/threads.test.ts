@@ -173,6 +173,7 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
   const services = {
     logger: silentLogger,
     completions: new Completions(),
+    admission: {},
     authority: new Authority([]),
     broker: { writeGate: () => undefined, topicsChanged: 0 },
   } as unknown as HttpServices;

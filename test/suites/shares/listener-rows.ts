@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { FETCH } from "../../../src/kafka/fetch.ts";
 import type { SharedLimit } from "../../../src/model/shares.ts";
 import { type KafkaClient, requestFrame } from "../../support/kafka.ts";
-import { waitUntil } from "../../support/wait.ts";
+import { waitUntil } from "../../support/process/node.ts";
 import { type Row, type Scene, untilRefused } from "./scene.ts";
 
 const MIB = 1 << 20;
@@ -87,11 +87,11 @@ async function fillReplies(scene: Scene, ask: () => unknown): Promise<void> {
   const value = "v".repeat(MIB - 1000);
   for (let i = 0; i < 16; i++)
     await scene.http("b", "POST", "/broker/topics/b.t/produce?partition=0", value);
-  const limit = lowered(scene, "reply_bytes", 4 * MIB);
-  const { replyMemory } = scene.node.serving;
-  Object.defineProperty(replyMemory, "bytesMax", { value: 4 * MIB });
-  for (let i = 0; i < 8; i++) await ask();
-  await untilUsed(limit, 4 * MIB);
+  const limit = limitOf(scene, "reply_bytes");
+  await waitUntil("the memory is full", async () => {
+    await ask();
+    return usedByB(limit) >= limit.table.max;
+  });
 }
 
 const PRODUCE_B = "/broker/topics/b.t/produce";
@@ -226,6 +226,7 @@ export const LISTENER_ROWS: readonly Row[] = [
   },
   {
     tables: ["reply_bytes"],
+    env: { RF_INFLIGHT_BYTES: "16MiB" },
     use: movesLargeRecord,
     fills: {
       http: (scene) =>

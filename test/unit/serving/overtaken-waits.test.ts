@@ -38,6 +38,7 @@ async function startScene() {
     },
     grant: { allows: () => true, covers: () => true },
     signal: left.signal,
+    keep: () => true,
   } as unknown as ConnectionCall;
   const stop = async (): Promise<void> => {
     await node.stop();

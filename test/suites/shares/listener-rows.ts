@@ -30,7 +30,7 @@ const usedByB = (limit: SharedLimit): number => limit.usage().get("b.*") ?? 0;
 /** Sends the head of a request of team B, and neither sends its body nor reads its reply. */
 function begin(scene: Scene, line: string, length = 0): void {
   const socket = connect(Number(new URL(scene.node.url).port), "127.0.0.1").unref();
-  socket.on("error", () => undefined);
+  socket.pause().on("error", () => undefined);
   const headers = `host: localhost\r\nauthorization: Bearer b\r\ncontent-length: ${length}`;
   socket.write(`${line} HTTP/1.1\r\n${headers}\r\n\r\n`);
   unfinished.set(scene, [...(unfinished.get(scene) ?? []), socket]);
@@ -230,7 +230,7 @@ export const LISTENER_ROWS: readonly Row[] = [
     use: movesLargeRecord,
     fills: {
       http: (scene) =>
-        fillReplies(scene, () => begin(scene, `GET /broker/consume/b.t/g/0?max_bytes=${16 * MIB}`)),
+        fillReplies(scene, () => begin(scene, "GET /broker/tail/b.t/0?offset=0")),
       kafka: (scene) =>
         fillReplies(scene, async () => {
           const frames = Array(40).fill(requestFrame(FETCH, waitingFetch()));

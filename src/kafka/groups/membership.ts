@@ -163,16 +163,20 @@ export const SYNC_GROUP = api({
     protocol: since(5, nullable(string)),
     assignment: bytes,
   }),
-  async handle(request, call) {
+  handle(request, call: ConnectionCall) {
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
-    const synced = await call.broker.kafkaGroups.sync({
+    const syncing = call.broker.kafkaGroups.sync({
       ...callerOf(call, request),
       protocolType: request.protocolType ?? undefined,
       protocol: request.protocol ?? undefined,
       assignments: request.assignments,
     });
-    return synced.ok ? synced.value : { error: codeOfGroup(synced.error) };
+    // As in a join, the group has copied what it keeps.
+    call.letNextBegin(0);
+    return syncing.then((synced) =>
+      synced.ok ? synced.value : { error: codeOfGroup(synced.error) },
+    );
   },
 });
 

@@ -89,7 +89,7 @@ async function fillReplies(scene: Scene, ask: () => unknown): Promise<void> {
     await scene.http("b", "POST", "/broker/topics/b.t/produce?partition=0", value);
   const limit = limitOf(scene, "reply_bytes");
   await waitUntil("the memory is full", async () => {
-    await ask();
+    for (let i = 0; i < 8; i++) await ask();
     return usedByB(limit) >= limit.table.max;
   });
 }
@@ -229,8 +229,7 @@ export const LISTENER_ROWS: readonly Row[] = [
     env: { RF_INFLIGHT_BYTES: "16MiB" },
     use: movesLargeRecord,
     fills: {
-      http: (scene) =>
-        fillReplies(scene, () => begin(scene, "GET /broker/tail/b.t/0?offset=0")),
+      http: (scene) => fillReplies(scene, () => begin(scene, "GET /broker/tail/b.t/0?offset=0")),
       kafka: (scene) =>
         fillReplies(scene, async () => {
           const frames = Array(40).fill(requestFrame(FETCH, waitingFetch()));
@@ -245,11 +244,12 @@ export const LISTENER_ROWS: readonly Row[] = [
     },
     fills: {
       async http(scene) {
-        const { queries } = scene.node.serving;
+        const { queries, lifecycle } = scene.node.serving;
+        const stopped = new Promise<void>((resolve) => lifecycle.onStop(resolve));
         const run = queries.run.bind(queries);
-        // B's queries never end.
+        // B's queries last until the node stops.
         queries.run = (query) =>
-          query.scope === "b.*" ? new Promise(() => undefined) : run(query);
+          query.scope === "b.*" ? stopped.then(() => run(query)) : run(query);
         for (let i = 0; i < 8; i++)
           scene.http("b", "POST", "/broker/sql", SQL).catch(() => undefined);
         await untilUsed(limitOf(scene, "queries"), 8);

@@ -29,7 +29,11 @@ test.each([
     const [client, other] = [await scene.kafka("spent"), await scene.kafka("b")];
     let answered = 0;
 
-    for (let i = 0; i < 30; i++) ask(client).then(() => answered++, () => undefined);
+    for (let i = 0; i < 30; i++)
+      ask(client).then(
+        () => answered++,
+        () => undefined,
+      );
 
     await waitUntil("the first are answered", () => answered > FIRST_REQUESTS);
     for (let i = 0; i < 60; i++) await ask(other);
@@ -61,7 +65,11 @@ test("a member's flood of heartbeats waits", async () => {
   const { beat } = await member(client, joining("g", ["b.t"]));
   let answered = 0;
 
-  for (let i = 0; i < 20_000; i++) beat().then(() => answered++, () => undefined);
+  for (let i = 0; i < 20_000; i++)
+    beat().then(
+      () => answered++,
+      () => undefined,
+    );
 
   const free = await member(other, joining("free", ["b.t"]));
   await Promise.all(Array.from({ length: 20_000 }, () => free.beat()));
@@ -113,7 +121,10 @@ test("a write wakes only the fetches of its partition, however many they read", 
 test("a scope has one reserve of the memory for requests, over all threads", () => {
   const config = { inflightBytesMax: 1600, httpThreads: 1 };
   const main = new Admission(config, new Shares(["a.*", "b.*"]));
-  const thread = new Admission(config, new Shares(["b.*", "a.*"]), { thread: 1, memory: main.memory });
+  const thread = new Admission(config, new Shares(["b.*", "a.*"]), {
+    thread: 1,
+    memory: main.memory,
+  });
 
   const taken = [
     thread.of("b.*").reserve(1600),

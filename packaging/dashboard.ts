@@ -104,6 +104,24 @@ const SECTIONS: Readonly<Record<string, readonly Diagram[]>> = {
       [`ayder_memory_used_bytes{${NODES}}`, "{{instance}} with queries"],
       [`ayder_memory_limit_bytes{${NODES}}`, "{{instance}} limit"],
     ],
+    [
+      "Shared limits in use",
+      "percentunit",
+      [
+        `max by (table, scope) (ayder_share_used{${NODES}} / ignoring (scope) group_left ayder_share_limit{${NODES}}) > 0.01`,
+        "{{table}} {{scope}}",
+      ],
+    ],
+    [
+      "Refusals at shared limits",
+      "ops",
+      [`sum by (table, scope) (${rate("ayder_share_refusals_total")}) > 0`, "{{table}} {{scope}}"],
+    ],
+    [
+      "Full shared tables",
+      "none",
+      [`max by (table) (ayder_share_full{${NODES}}) > 0`, "{{table}}"],
+    ],
     ["Memory by owner", "bytes", [`sum by (owner) (ayder_memory_bytes{${NODES}})`, "{{owner}}"]],
   ],
 };

@@ -125,6 +125,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queries find little memory, and the node may run out of it: ayder_memory_bytes shows what takes it"
+      - alert: AyderSharedTableFull
+        expr: topk by (instance, table) (1, ayder_share_used) and ignoring (scope) ayder_share_full == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A table that all tokens share is full: the labels name it, and the scope that has most"
       - alert: AyderRecordsDamaged
         expr: ayder_damaged_segments > 0
         for: 10m

@@ -43,6 +43,7 @@ import { KeyValues } from "./kv/key-values.ts";
 import { membershipOf } from "./membership-view.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
+import { jobsKeptMs } from "./queues/jobs-kept.ts";
 import { type QueueApi, Queues } from "./queues/queues.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { RecordBatch } from "./record-batch.ts";
@@ -78,6 +79,7 @@ export class Broker {
   readonly kafkaGroups: KafkaGroupApi;
   readonly kafkaTransactions: KafkaTransactions;
   readonly transactionViews: TransactionViewApi;
+  readonly shares: Shares;
   readonly keyShares: KeyShares;
   readonly queues: QueueApi;
   readonly sequences: Sequences;
@@ -105,15 +107,17 @@ export class Broker {
     this.replica = replica;
     this.tuning = tuning;
     this.backups = new Backups(replica, tuning);
-    this.keyShares = new KeyShares(replica, tuning);
-    const rocket = new RocketTopics(replica, rocketLimits, tuning);
+    this.shares = shares;
+    const keyShares = new KeyShares(replica, tuning, shares);
+    this.keyShares = keyShares;
+    const rocket = new RocketTopics(replica, rocketLimits, tuning, shares);
     this.rocket = rocket;
     this.records = new RecordReads(replica, rocket);
-    this.#producer = new Producer(replica, this.rocket);
-    this.sequences = new Sequences(replica, tuning);
+    this.#producer = new Producer(replica, rocket, keyShares);
+    this.sequences = new Sequences(replica, tuning, shares);
     this.#numbers = new BrokerNumbers(replica, tuning);
-    this.#batches = new BatchProducer(replica, this.#producer, this.rocket);
-    this.#keyValues = new KeyValues(replica, limits, tuning);
+    this.#batches = new BatchProducer(replica, this.#producer, rocket, keyShares);
+    this.#keyValues = new KeyValues(replica, limits, tuning, shares, keyShares);
     this.#keyReads = new KeyReads(replica, this.#keyValues, tuning);
     this.#keyChanges = new KeyChanges(replica, tuning);
     const groups = groupServicesOf(replica, limits, shares, tuning, this.partition.bind(this));
@@ -123,19 +127,14 @@ export class Broker {
     this.kafkaGroups = groups.kafka;
     this.#groupChanges = groups.changes;
     this.controls = new Controls(replica, limits);
-    this.#topicChanges = new TopicChanges(replica, this.controls, limits);
+    this.#topicChanges = new TopicChanges(replica, this.controls, limits, shares);
     this.wantedTopics = new WantedTopics(replica, this.#topicChanges);
     const [controls, read, rules] = [this.controls, this.read.bind(this), this.#producer.rules];
-    const queues = new Queues({ replica, groupCommits, members, controls, read, rules }, tuning);
+    const common = { replica, groupCommits, members, rules, shares };
+    const queues = new Queues({ ...common, controls, read }, tuning);
     this.queues = queues;
-    this.#transactions = new Transactions({
-      replica,
-      keyValues: this.#keyValues,
-      groupCommits,
-      members,
-      queues,
-      rules,
-    });
+    const keyValues = this.#keyValues;
+    this.#transactions = new Transactions({ ...common, keyValues, queues, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];
     const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
@@ -280,15 +279,8 @@ export class Broker {
     return this.replica.state.ruleAt(this.replica.state.byId(topicId), undefined);
   }
 
-  /** Milliseconds after which retention may delete an unsettled job; `Infinity`: never. Partition -1: in any partition. */
   jobsKeptMs(topicId: number, partition: number): number {
-    const { state } = this.replica;
-    const topic = state.byId(topicId);
-    const queues = [...state.queues.all(topicId)];
-    const isRetained = queues.length > 0 && queues.every(({ settings }) => settings.isRetaining);
-    if (topic === undefined || isRetained) return Infinity;
-    const partitions = partition < 0 ? Array.from(topic.nextOffset.keys()) : [partition];
-    return Math.min(...partitions.map((at) => state.ruleOf(topic, at).ttlMs || Infinity));
+    return jobsKeptMs(this.replica, topicId, partition);
   }
 
   /**

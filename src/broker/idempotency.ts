@@ -7,6 +7,7 @@ import { Fingerprint, hash32 } from "../lib/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { DUPLICATE, NO_ENTRY, SYNCED } from "../model/produce.ts";
+import { ALL_TOPICS, type Scope } from "../model/scopes.ts";
 import type { Replica } from "../replica/mod.ts";
 import { KeyWindow } from "../topics/mod.ts";
 
@@ -40,6 +41,26 @@ export function namedKey(namespace: string, key: Uint8Array): ScopedKey {
 /** The scope id of the idempotency keys of a topic's batches. It lies between the ids of topics and those of namespaces. */
 export const batchScope = (topicId: number): number => NAMESPACE_SCOPES / 2 + topicId;
 
+/** What the scope of an idempotency key stands for, with the id of the topic or the namespace. */
+export function originOf(scope: number) {
+  const id = scope % SCOPES_OF_IDS;
+  if (scope === TRANSACTION_SCOPE) return { kind: "transaction", id } as const;
+  if (scope < NAMESPACE_SCOPES) return { kind: "topic", id } as const;
+  return { kind: scope < NAMESPACE_SCOPES + SCOPES_OF_IDS ? "namespace" : "name", id } as const;
+}
+
+/** A transaction's key belongs to no topic. It has this number as its first offset, which tells for whom it counts. */
+export const markOf = (owner: Scope): number =>
+  owner === ALL_TOPICS ? 0 : (hash32(encodeText(owner), 0) >>> 0) + 1;
+
+/** Protects idempotency keys from the eviction that new ones cause. */
+export interface KeyGuard {
+  /** Call it before a request with `count` keys is decided. It may add commands to the log. */
+  beforeKeys(count: number): void;
+  /** Called when a key has entered the log entry being built. */
+  keyAdded(): void;
+}
+
 /** Bytes that an idempotency key takes in a log entry. */
 export const rememberedBytes = (key: Uint8Array | undefined): number =>
   key === undefined ? 0 : REMEMBERED_BYTES + key.length;
@@ -51,6 +72,7 @@ export type Done = Pick<Remembered, "partition" | "count" | "firstOffset" | "det
 export class Idempotency {
   /** Hash of the current request, to tell a retry from a reused idempotency key. Reset it, then add every field that can differ. */
   readonly fingerprint = new Fingerprint();
+  readonly guard: KeyGuard;
   readonly #replica: Replica;
   /** Idempotency keys whose first write is not applied yet. Their `timestampMs` field holds that write's log index. */
   readonly #underWay: KeyWindow;
@@ -59,7 +81,8 @@ export class Idempotency {
   /** Log index of the entry that holds the idempotency key found last, if that entry is not applied yet; otherwise 0. */
   #foundIndex = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, guard: KeyGuard) {
+    this.guard = guard;
     this.#replica = replica;
     this.#underWay = new KeyWindow(replica.state.tuning);
     const all = Number.MAX_SAFE_INTEGER;
@@ -145,6 +168,7 @@ export class Idempotency {
     batcher.addCommand((writer) => putRemembered(writer, outcome, key));
     outcome.timestampMs = openIndex;
     this.#underWay.add(key, outcome);
+    this.guard.keyAdded();
   }
 
   /** Sends a refusal that depends on the current state only once that state is committed and a quorum has confirmed this leader. */

@@ -16,7 +16,7 @@ import { type RecordTraits, recordSize } from "../model/record.ts";
 import type { Replica } from "../replica/mod.ts";
 import { NO_ROCKET_KEY, type Topic } from "../topics/mod.ts";
 import { decodeResults, encodeResults, recordRefusal, resultsBytesMax } from "./batch-results.ts";
-import { batchScope, Idempotency, rememberedBytes } from "./idempotency.ts";
+import { batchScope, Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { nextPartition, type Producer } from "./produce.ts";
 import { storedTraits } from "./record-rules.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
@@ -32,11 +32,11 @@ export class BatchProducer {
   /** The idempotency keys of whole batches. `Producer` has those of single records. */
   readonly #keys: Idempotency;
 
-  constructor(replica: Replica, producer: Producer, rocket: RocketTopics) {
+  constructor(replica: Replica, producer: Producer, rocket: RocketTopics, guard: KeyGuard) {
     this.#replica = replica;
     this.#producer = producer;
     this.#rocket = rocket;
-    this.#keys = new Idempotency(replica);
+    this.#keys = new Idempotency(replica, guard);
   }
 
   /** Accepts a batch, or returns the reason for refusing all of it. */
@@ -51,6 +51,10 @@ export class BatchProducer {
     const key = batch.idempotencyKey;
     if (topic.mode === "rocket")
       return key === undefined ? this.#keep(waiter, topic, batch, note) : NO_ROCKET_KEY;
+    let keys = key === undefined ? 0 : 1;
+    for (const one of batch.records)
+      if (!("code" in one) && one.idempotencyKey !== undefined) keys += 1;
+    this.#keys.guard.beforeKeys(keys);
     if (key !== undefined) {
       this.#keys.fingerprint.reset().bytes(batch.source);
       const repeat = (detail: Uint8Array): void => note(decodeResults(detail, batch, topic));

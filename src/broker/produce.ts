@@ -8,7 +8,7 @@ import { DUPLICATE, firstWrite, type ProduceRequest } from "../model/produce.ts"
 import { packTraits } from "../model/record.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
 import { choosePartition, noSuchPartition, type Topic } from "../topics/mod.ts";
-import { Idempotency, rememberedBytes } from "./idempotency.ts";
+import { Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { RecordRules, storedTraits } from "./record-rules.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 import { TimeLeads } from "./time-leads.ts";
@@ -23,9 +23,9 @@ export class Producer {
   readonly #keys: Idempotency;
   readonly #rocket: RocketTopics;
 
-  constructor(replica: Replica, rocket: RocketTopics) {
+  constructor(replica: Replica, rocket: RocketTopics, guard: KeyGuard) {
     this.#replica = replica;
-    this.#keys = new Idempotency(replica);
+    this.#keys = new Idempotency(replica, guard);
     this.#rocket = rocket;
     this.leads = new TimeLeads(replica);
     this.rules = new RecordRules(replica, this.leads);
@@ -51,6 +51,7 @@ export class Producer {
     }
     // Check the idempotency key before any check that may refuse the request: a retry gets the original answer, even on a full disk.
     const key = request.idempotencyKey;
+    if (key !== undefined) this.#keys.guard.beforeKeys(1);
     const known = this.earlier(request);
     if (known !== undefined) {
       this.#keys.repeat(waiter, known, this.duplicateOf(known, request));

@@ -7,6 +7,8 @@ import { type Refusal, refuse } from "../model/errors.ts";
 import { FEATURE } from "../model/features.ts";
 import { topicConfigured } from "../model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
+import type { Scope } from "../model/scopes.ts";
+import type { SharedLimit, Shares } from "../model/shares.ts";
 import type { Replica } from "../replica/mod.ts";
 import {
   type CreatedTopic,
@@ -29,6 +31,7 @@ import {
   topicExists,
 } from "../topics/mod.ts";
 import type { ControlLimits, Controls } from "./controls.ts";
+import { partsByName } from "./owned.ts";
 
 /** A request to change settings of a topic. */
 export interface SettingsRequest {
@@ -68,12 +71,33 @@ const tooEarly = (act: string) =>
 export class TopicChanges {
   readonly #replica: Replica;
   readonly #controls: Controls;
-  readonly #limits: ControlLimits;
+  readonly #shares: Shares;
+  readonly #topics: SharedLimit;
+  readonly #partitions: SharedLimit;
 
-  constructor(replica: Replica, controls: Controls, limits: ControlLimits) {
+  constructor(replica: Replica, controls: Controls, limits: ControlLimits, shares: Shares) {
     this.#replica = replica;
     this.#controls = controls;
-    this.#limits = limits;
+    this.#shares = shares;
+    const { state } = replica;
+    const partsOf = (amount: (topic: Topic) => number) =>
+      partsByName(
+        shares,
+        () => replica.appliedIndex,
+        () => Array.from(state.topics(), (topic) => [topic.name, amount(topic)]),
+      );
+    this.#topics = shares.limit({
+      name: "topics",
+      max: limits.topicsMax,
+      total: () => state.topicCount,
+      parts: partsOf(() => 1),
+    });
+    this.#partitions = shares.limit({
+      name: "partitions",
+      max: limits.partitionsMax,
+      total: () => state.partitionCount,
+      parts: partsOf(({ partitions }) => partitions),
+    });
   }
 
   /**
@@ -115,18 +139,20 @@ export class TopicChanges {
   ): Outcomes<T> {
     return this.#controls.submit(() => {
       const { state, gate } = this.#replica;
-      const { topicsMax, partitionsMax } = this.#limits;
       const commands: ControlCommand[] = [];
       const added = { topics: 0, partitions: 0, bytes: 0 };
       const take = (request: Request): Result<T, Refusal> => {
         const decided = decide(request, state.topicIdMax + added.topics + 1);
         if (!decided.ok) return decided;
         const { outcome, topicsAdded = 0, partitionsAdded = 0 } = decided.value;
-        const isOver =
-          (topicsAdded > 0 && state.topicCount + added.topics >= topicsMax) ||
-          (partitionsAdded > 0 &&
-            state.partitionCount + added.partitions + partitionsAdded > partitionsMax);
-        if (isOver) return fail(this.#tooManyPartitions());
+        const owner = this.#shares.ownerOfName(request.name);
+        if (topicsAdded > 0 && !this.#topics.fits(owner, added.topics + topicsAdded))
+          return fail(this.#tooMany(this.#topics, owner));
+        if (
+          partitionsAdded > 0 &&
+          !this.#partitions.fits(owner, added.partitions + partitionsAdded)
+        )
+          return fail(this.#tooMany(this.#partitions, owner));
         const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), added.bytes);
         if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
           return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
@@ -236,12 +262,13 @@ export class TopicChanges {
     return undefined;
   }
 
-  #tooManyPartitions(): Refusal {
-    const { topicsMax, partitionsMax } = this.#limits;
+  #tooMany(limit: SharedLimit, owner: Scope): Refusal {
+    const [topicsMax, partitionsMax] = [this.#topics.table.max, this.#partitions.table.max];
+    const { fields, sentence } = limit.refused(owner);
     return refuse(
       "limit_exceeded",
-      `Cannot create more: the limits are ${topicsMax} topics and ${partitionsMax} partitions`,
-      { limit: "topics", max: topicsMax, max_partitions: partitionsMax },
+      `Cannot create more: the limits are ${topicsMax} topics and ${partitionsMax} partitions${sentence}`,
+      { ...fields, limit: "topics", max: topicsMax, max_partitions: partitionsMax },
     );
   }
 }

@@ -9,6 +9,7 @@ import { type Refusal, refuse } from "../model/errors.ts";
 import { firstWrite, type ProduceRequest, requestFor } from "../model/produce.ts";
 import { MESSAGE_SETTLED_BYTES } from "../model/queue-codec.ts";
 import { packTraits } from "../model/record.ts";
+import type { Shares } from "../model/shares.ts";
 import type {
   Expectation,
   Transaction,
@@ -21,7 +22,13 @@ import { Batcher, type Replica } from "../replica/mod.ts";
 import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
 import { GroupCommits } from "./groups/group-commits.ts";
 import type { GroupMembers } from "./groups/group-members.ts";
-import { Idempotency, rememberedBytes, TRANSACTION_SCOPE } from "./idempotency.ts";
+import {
+  Idempotency,
+  type KeyGuard,
+  markOf,
+  rememberedBytes,
+  TRANSACTION_SCOPE,
+} from "./idempotency.ts";
 import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
 import { nextPartition } from "./produce.ts";
 import type { HeldInQueue, Queues } from "./queues/queues.ts";
@@ -57,6 +64,8 @@ interface TransactionParts {
   readonly members: GroupMembers;
   readonly queues: Queues;
   readonly rules: RecordRules;
+  readonly shares: Shares;
+  readonly keyShares: KeyGuard;
 }
 
 /** Validates transactions on the leader, and writes each one to a single log entry. */
@@ -66,7 +75,7 @@ export class Transactions {
 
   constructor(parts: TransactionParts) {
     this.#parts = parts;
-    this.#keys = new Idempotency(parts.replica);
+    this.#keys = new Idempotency(parts.replica, parts.keyShares);
   }
 
   /**
@@ -83,6 +92,7 @@ export class Transactions {
     if (gate !== undefined) return gate;
     const { idempotencyKey, produce, kv, expect } = transaction;
     if (idempotencyKey !== undefined) {
+      this.#keys.guard.beforeKeys(1);
       this.#print(transaction);
       const onDuplicate = (detail: Uint8Array): void => note(decodeOutcome(detail));
       if (this.#keys.isKnown(waiter, TRANSACTION_SCOPE, idempotencyKey, onDuplicate))
@@ -185,7 +195,10 @@ export class Transactions {
     };
     if (idempotencyKey !== undefined) {
       const detail = encodeOutcome(outcome);
-      const done = { partition: 0, count: 0, firstOffset: 0, detail };
+      const { produce, commit, settle } = transaction;
+      const name = (produce[0] ?? commit[0] ?? settle[0])?.topic ?? kv[0]?.namespace;
+      const firstOffset = name === undefined ? 0 : markOf(this.#parts.shares.ownerOfName(name));
+      const done = { partition: 0, count: 0, firstOffset, detail };
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
     }
     note(outcome);

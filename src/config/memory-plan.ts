@@ -1,6 +1,7 @@
 // Divides the memory of the machine or container into shares, and warns when the settings allow more than there is.
 // Query processes have no fixed share: they get what the node leaves at each moment.
 
+import { RESERVED_PART } from "../model/shares.ts";
 import type { ConfigNotice } from "./findings.ts";
 import { GROUPS_MAX, kafkaInputBytes, TAIL_BUFFER_BYTES } from "./limits.ts";
 
@@ -23,6 +24,8 @@ const GROUP_BYTES = 200;
 const MEMBER_BYTES = 144 * MIB;
 /** An idempotency key as long as a UUID, with its outcome and its part of the hash table. */
 const IDEMPOTENCY_KEY_BYTES = 128;
+/** With scopes: the owner of such a key, and its part of the times of the reserved keys. */
+const KEY_OWNER_BYTES = 4;
 
 /** The part of the configuration that determines the shares. */
 interface MemorySettings {
@@ -34,7 +37,15 @@ interface MemorySettings {
   readonly httpThreads: number;
   readonly bucket?: { readonly memoryBytes: number } | undefined;
   readonly kafka?: object | undefined;
+  readonly tokens: readonly { readonly scope?: unknown }[];
 }
+
+const hasScopes = ({ tokens }: MemorySettings): boolean =>
+  tokens.some(({ scope }) => scope !== undefined);
+
+/** A share with the reserves of the scopes on top. Tables that only evict need none. */
+const withReserves = (config: MemorySettings, bytes: number): number =>
+  hasScopes(config) ? Math.ceil(bytes * (1 + RESERVED_PART)) : bytes;
 
 /** The memory of a node and its shares. */
 export interface MemoryPlan {
@@ -49,11 +60,14 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
   limitBytes: config.memoryBytes,
   shares: {
     ...settableShares(config),
-    groups: GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
-    queues: QUEUE_BYTES,
+    groups: withReserves(
+      config,
+      GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
+    ),
+    queues: withReserves(config, QUEUE_BYTES),
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,
-    ...(config.kafka && { transactions: TRANSACTION_BYTES }),
+    ...(config.kafka && { transactions: withReserves(config, TRANSACTION_BYTES) }),
   },
 });
 
@@ -87,13 +101,16 @@ export function memoryNotices(
 }
 
 const settableShares = (config: MemorySettings) => ({
-  keys: config.keyBytesMax,
+  keys: withReserves(config, config.keyBytesMax),
   rocket: config.rocket.bytesMax,
-  requests: config.inflightBytesMax,
-  replies: config.inflightBytesMax,
-  idempotency_keys: config.idempotencyKeysMax * IDEMPOTENCY_KEY_BYTES,
-  kafka_input: config.kafka === undefined ? 0 : kafkaInputBytes(config.inflightBytesMax),
-  kafka_waiting: config.kafka === undefined ? 0 : kafkaInputBytes(config.inflightBytesMax),
+  requests: withReserves(config, config.inflightBytesMax),
+  replies: withReserves(config, config.inflightBytesMax),
+  idempotency_keys:
+    config.idempotencyKeysMax * (IDEMPOTENCY_KEY_BYTES + (hasScopes(config) ? KEY_OWNER_BYTES : 0)),
+  kafka_input:
+    config.kafka === undefined ? 0 : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
+  kafka_waiting:
+    config.kafka === undefined ? 0 : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
   bucket: config.bucket?.memoryBytes ?? 0,
   tail_buffer: TAIL_BUFFER_BYTES,
   read_buffers: READ_BUFFER_BYTES,

@@ -14,6 +14,8 @@ export interface Namespace {
   floor: number;
   /** Number of keys in the namespace that have a value, which excludes tombstones. */
   live: number;
+  /** Bytes of those keys and their values. */
+  liveBytes: number;
   /** Number of the namespace's tombstones in memory, including expired ones that are not freed yet. */
   tombstones: number;
   /** Addresses of the oldest and the newest tombstone in the namespace's list; -1 if there are none. */
@@ -77,6 +79,7 @@ export const newNamespace = (
   keys,
   floor: 0,
   live: 0,
+  liveBytes: 0,
   tombstones: 0,
   oldestTombstone: NONE,
   newestTombstone: NONE,

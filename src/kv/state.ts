@@ -352,6 +352,7 @@ export class KvState {
     view.setUint32(at + 24, valueBytes, true);
     namespace.live += 1;
     this.liveCount += 1;
+    namespace.liveBytes += keyBytes + valueBytes;
     this.liveBytes += keyBytes + valueBytes;
     if (reader.deadlineMs > 0) this.#deadlines.add(reader.deadlineMs, address);
   }
@@ -369,7 +370,9 @@ export class KvState {
     }
     namespace.live -= 1;
     this.liveCount -= 1;
-    this.liveBytes -= view.getUint16(at + 4, true) + view.getUint32(at + 24, true);
+    const bytes = view.getUint16(at + 4, true) + view.getUint32(at + 24, true);
+    namespace.liveBytes -= bytes;
+    this.liveBytes -= bytes;
     if (view.getFloat64(at + 16, true) > 0) this.#deadlines.remove(view.getUint32(at + 28, true));
   }
 

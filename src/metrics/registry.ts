@@ -5,17 +5,20 @@ import type { NodeProbe } from "../broker/mod.ts";
 import type { MemoryPlan } from "../config/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
+import type { Shares } from "../model/shares.ts";
 import { type BucketSources, bucketMetrics } from "./bucket.ts";
 import { kafkaMetrics } from "./kafka.ts";
 import { memoryMetrics } from "./memory.ts";
 import { processMetrics } from "./process.ts";
 import { type QueueSample, queueMetrics } from "./queues.ts";
 import { counter, counters, gauge, gauges, histograms, type Sample } from "./series.ts";
+import { shareMetrics } from "./shares.ts";
 
 /** The components whose counters are read at each Prometheus scrape. */
 export interface MetricsSources {
   readonly version: string;
   readonly memoryPlan: MemoryPlan;
+  readonly shares: Shares;
   readonly http: Pick<HttpServer, "probe">;
   /** Undefined while the Kafka listener is off. */
   readonly kafka?: KafkaStats | undefined;
@@ -56,6 +59,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...queueMetrics(() => queues),
     ...keyMetrics(sources),
     ...memoryMetrics(sources),
+    ...shareMetrics(sources.shares),
     ...logMetrics(sources),
     ...writeMetrics(sources),
     ...raftMetrics(sources),

@@ -26,6 +26,8 @@ export interface SharedTable {
   readonly max: number;
   /** The setting that changes `max`, if there is one. */
   readonly setting?: string;
+  /** Whether it is full in normal use, as a cache is. That is then no problem to report. */
+  readonly isRolling?: boolean;
   /** The amount in use. It must take constant time. What `parts` leaves out, such as unapplied entries, counts for whoever asks. */
   total(): number;
   /** The amounts in use, each with a scope. Read only when the table is nearly full, and for metrics. */

@@ -14,6 +14,8 @@ export interface Problem {
   readonly topic?: string;
   readonly group?: string;
   readonly queue?: string;
+  /** The scope that causes the problem. Only tokens that cover it see the problem. */
+  readonly scope?: string;
 }
 
 /** The conditions of a member. `connected`: no leader says more about it. */
@@ -89,6 +91,7 @@ const areProblems = listOf(
     topic: optional(isText),
     group: optional(isText),
     queue: optional(isText),
+    scope: optional(isText),
   }),
 );
 

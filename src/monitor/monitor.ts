@@ -6,7 +6,13 @@ import type { ClusterView, MemberView, Problem, Resources, Vitals } from "../mod
 import type { Traffic } from "../serving/mod.ts";
 import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
-import { problem, problemsOfMembers, problemsOfNode, worstFirst } from "./problems.ts";
+import {
+  problem,
+  problemsOfMembers,
+  problemsOfNode,
+  problemsOfShares,
+  worstFirst,
+} from "./problems.ts";
 import { Rounds } from "./rounds.ts";
 
 /** Milliseconds between two reports: after each round, but at least this often. */
@@ -189,6 +195,7 @@ export class Monitor {
           damagedFiles,
           hasTooManyKeys,
         }),
+        ...problemsOfShares(node, survey.broker.shares),
         ...(bucket ? problemsOfBucket(node, bucket) : []),
       ],
       cluster: isLeading ? this.#ownView : undefined,

@@ -1,5 +1,8 @@
 // The kinds of problems, and those that a node finds in itself and in the members of its cluster.
 
+import { shownScope } from "../model/scopes.ts";
+import { isFull, usesOf } from "../model/share-usage.ts";
+import type { Shares } from "../model/shares.ts";
 import type { MemberView, Problem, Resources } from "../model/vitals.ts";
 
 /** The most problems of topics that the monitor keeps, and the most that a reply lists. */
@@ -15,6 +18,7 @@ export const KINDS = {
   disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
   memory_short: ["warning", "operating/deploy#memory"],
   keys_over_budget: ["warning", "concepts/keys#limits"],
+  table_full: ["warning", "operating/monitoring#shared-limits"],
   records_damaged: ["critical", "operating/recovery#the-log-is-damaged"],
   certificate_expired: ["critical", "operating/secrets#renew-expired-certificates"],
   certificate_expiring: ["warning", "operating/secrets#renew-certificates"],
@@ -33,7 +37,7 @@ export const KINDS = {
 } as const;
 
 /** What a problem is about. */
-export type Subject = Pick<Problem, "node" | "topic" | "group" | "queue">;
+export type Subject = Pick<Problem, "node" | "topic" | "group" | "queue" | "scope">;
 
 /** Makes a problem of a kind. */
 export function problem(code: keyof typeof KINDS, subject: Subject, message: string): Problem {
@@ -106,6 +110,19 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
       { node },
       `A certificate of ${node} expires within ${left}.`,
     );
+  }
+}
+
+/** The shared tables that are full on a node. */
+export function* problemsOfShares(node: string, shares: Shares): Iterable<Problem> {
+  for (const limit of shares.limits()) {
+    const most = isFull(limit) ? usesOf(limit)[0] : undefined;
+    if (most === undefined) continue;
+    const { name, max, setting } = limit.table;
+    const scope = shownScope(most.scope);
+    const part = `${Math.round((100 * most.used) / max)}% of its limit${setting ? ` (${setting})` : ""}`;
+    const message = `The shared table ${name} is full on ${node}. The scope ${scope} has most: ${part}.`;
+    yield problem("table_full", { node, scope }, message);
   }
 }
 

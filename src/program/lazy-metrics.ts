@@ -1,16 +1,17 @@
 // Loads the metrics when they are first needed, so that their library does not delay the start.
 
 import type { NodeProbe } from "../broker/mod.ts";
-import type { Config, Renewal } from "../config/mod.ts";
+import type { Renewal } from "../config/mod.ts";
 import { limits, memoryPlanOf } from "../config/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaListener } from "../kafka/mod.ts";
+import type { Serving } from "../serving/mod.ts";
 import { BUILD } from "./build.ts";
 import type { OpenBucket } from "./open-bucket.ts";
 
 /** Loads the metrics library on the first call. */
 export function lazyMetrics(
-  config: Config,
+  { config, shares }: Serving,
   probe: () => NodeProbe,
   {
     http,
@@ -33,6 +34,7 @@ export function lazyMetrics(
           http,
           bucket,
           kafka: kafka?.stats,
+          shares,
           node: probe,
           certificates,
           memoryPlan: memoryPlanOf(config),

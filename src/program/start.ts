@@ -95,7 +95,7 @@ export async function startNode(
     assert(node.live !== undefined, "Metrics need an open log");
     return new NodeProbe(node.live.broker, disk.kind, disk.syncLatencyUs);
   };
-  const metrics = lazyMetrics(config, probe, { http, kafka, bucket }, () => renewal.certificates);
+  const metrics = lazyMetrics(serving, probe, { http, kafka, bucket }, () => renewal.certificates);
   let isMeasured = false;
   const tick = setInterval(() => {
     trace.beat();

@@ -62,6 +62,7 @@ export class Serving implements ServingParts {
   readonly runningQueries = new Budget(this.shares, {
     name: "queries",
     max: limits.STREAM_REQUESTS_MAX,
+    isRolling: true,
   });
 
   /** The broker and the query processes come from outside, so that HTTP threads can import this module without loading them. */

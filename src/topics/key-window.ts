@@ -54,6 +54,11 @@ export class KeyWindow {
     return this.#table.size;
   }
 
+  /** Number of idempotency keys that were ever evicted: the `number` of a cursor at the oldest key. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
   /** Number of scopes (usually topics) that have idempotency keys here. */
   get scopeCount(): number {
     return this.#scopes.size;
@@ -76,8 +81,7 @@ export class KeyWindow {
 
   /** Tag (append time or Raft index) of the oldest idempotency key. The window must not be empty. */
   get oldestTag(): number {
-    const page = this.#page(this.#head);
-    return page.view.getFloat64(this.#at(this.#head) + 24, true);
+    return this.#tagAt(this.#head);
   }
 
   #page(address: number): Page {
@@ -107,17 +111,37 @@ export class KeyWindow {
     let oldest = -1;
     for (let address = this.#table.first(hash); address >= 0; address = this.#table.next()) {
       if (oldest >= 0 && address > oldest) continue;
-      const { bytes, view } = this.#page(address);
-      const at = this.#at(address);
-      const keyStart = at + FIXED_BYTES;
-      if (view.getUint32(at + 8, true) !== topicId) continue;
-      if (partition >= 0 && view.getUint16(at + 6, true) !== partition) continue;
-      if (view.getFloat64(at + 24, true) <= afterTag) continue;
-      if (sameBytes(bytes, keyStart, keyStart + view.getUint16(at + 4, true), key))
-        oldest = address;
+      if (!this.#isKeyAt(address, topicId, key, partition)) continue;
+      if (this.#tagAt(address) > afterTag) oldest = address;
     }
     if (oldest >= 0) this.#read(oldest, into);
     return oldest >= 0;
+  }
+
+  /** Whether the window has a key with the same time again, at a cursor or after it. */
+  hasCopyFrom(cursor: KeyCursor, key: Uint8Array, outcome: Remembered): boolean {
+    const { topicId, partition, timestampMs } = outcome;
+    const hash = secretHash(key, topicId);
+    for (let address = this.#table.first(hash); address >= 0; address = this.#table.next()) {
+      if (address < cursor.address || !this.#isKeyAt(address, topicId, key, partition)) continue;
+      if (this.#tagAt(address) === timestampMs) return true;
+    }
+    return false;
+  }
+
+  #tagAt(address: number): number {
+    return this.#page(address).view.getFloat64(this.#at(address) + 24, true);
+  }
+
+  #isKeyAt(address: number, topicId: number, key: Uint8Array, partition: number): boolean {
+    const { bytes, view } = this.#page(address);
+    const at = this.#at(address);
+    const keyStart = at + FIXED_BYTES;
+    return (
+      view.getUint32(at + 8, true) === topicId &&
+      (partition < 0 || view.getUint16(at + 6, true) === partition) &&
+      sameBytes(bytes, keyStart, keyStart + view.getUint16(at + 4, true), key)
+    );
   }
 
   #read(address: number, into: Remembered): void {

@@ -19,7 +19,7 @@ export {
   type Partitioner,
 } from "./names.ts";
 export type { Looks } from "./offset-buckets.ts";
-export { ProducerTable } from "./producers.ts";
+export { type ProducerSearch, ProducerTable } from "./producers.ts";
 export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";

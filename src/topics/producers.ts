@@ -27,6 +27,14 @@ const RING = 0;
 const FREE = -1;
 const TWO_32 = 2 ** 32;
 
+/** A search for the oldest states of some kind, which continues where it has stopped. */
+export interface ProducerSearch {
+  /** A state that is not wanted is looked at again only after its next change. */
+  readonly isWanted: (place: ProducerPlace) => boolean;
+  /** The newest row that the search has passed. */
+  passed: number;
+}
+
 /** A table of the states of idempotent producers. */
 export class ProducerTable {
   #bytes = new Uint8Array(4 * ROW_FIXED_BYTES);
@@ -40,6 +48,13 @@ export class ProducerTable {
   #isOrdered = true;
   readonly #held: ProducerPlace = newProducerState();
   readonly #given: ProducerPlace = newProducerState();
+  readonly #sizes = new Map<number, number>();
+  #searches: ProducerSearch[] = [];
+
+  /** Number of states by the id of their topic. */
+  get sizes(): ReadonlyMap<number, number> {
+    return this.#sizes;
+  }
 
   /** Number of pairs of producer and partition. */
   get size(): number {
@@ -84,18 +99,29 @@ export class ProducerTable {
     writeProducer(this.#view, row + BODY, state);
   }
 
-  /** Copies the state with the earliest time into `state`. Returns false if the table is empty. */
-  oldest(state: ProducerState): boolean {
-    const row = this.#oldestRow();
-    if (row !== RING) readProducer(this.#view, row + BODY, state);
-    return row !== RING;
+  /** Begins a search, which lasts until `endSearches`. */
+  search(isWanted: ProducerSearch["isWanted"]): ProducerSearch {
+    const search = { isWanted, passed: RING };
+    this.#searches.push(search);
+    return search;
   }
 
-  /** Makes `oldest` return its state only after all others. The order is no part of the replicated state. */
-  skipOldest(): void {
-    const row = this.#oldestRow();
-    this.#unlink(row);
-    this.#append(row);
+  endSearches(): void {
+    this.#searches = [];
+  }
+
+  /** Copies the wanted state with the earliest time into `state`. Returns false if there is none. */
+  oldest(search: ProducerSearch, state: ProducerState): boolean {
+    if (!this.#isOrdered) this.#order();
+    for (let row = this.#link(search.passed, NEWER); row !== RING; row = this.#link(row, NEWER)) {
+      readProducerPlace(this.#view, row + BODY, state);
+      if (search.isWanted(state)) {
+        readProducer(this.#view, row + BODY, state);
+        return true;
+      }
+      search.passed = row;
+    }
+    return false;
   }
 
   /** Removes the states whose time is at most `timeMs`. */
@@ -137,6 +163,7 @@ export class ProducerTable {
     if (row < 0) {
       row = this.#allocate();
       this.#rows.insert(hashOf(place), row);
+      this.#count(place.topicId, 1);
     } else this.#unlink(row);
     this.#append(row);
     if (timeMs < this.#newestMs) this.#isOrdered = false;
@@ -173,6 +200,7 @@ export class ProducerTable {
     }
     this.#join(RING, RING);
     for (const key of keys.sort()) this.#append(((key % rowCount) * ROW_FIXED_BYTES) | 0);
+    for (const search of this.#searches) search.passed = RING;
     this.#isOrdered = true;
   }
 
@@ -195,10 +223,17 @@ export class ProducerTable {
   #remove(row: number): void {
     readProducerPlace(this.#view, row + BODY, this.#held);
     this.#rows.remove(hashOf(this.#held), row);
+    this.#count(this.#held.topicId, -1);
     this.#unlink(row);
     this.#view.setInt32(row + OLDER, FREE, true);
     this.#view.setInt32(row + NEWER, this.#free, true);
     this.#free = row;
+  }
+
+  #count(topicId: number, change: number): void {
+    const size = (this.#sizes.get(topicId) ?? 0) + change;
+    if (size === 0) this.#sizes.delete(topicId);
+    else this.#sizes.set(topicId, size);
   }
 
   #link(row: number, direction: number): number {
@@ -211,6 +246,8 @@ export class ProducerTable {
   }
 
   #unlink(row: number): void {
+    for (const search of this.#searches)
+      if (search.passed === row) search.passed = this.#link(row, OLDER);
     this.#join(this.#link(row, OLDER), this.#link(row, NEWER));
   }
 

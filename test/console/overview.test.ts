@@ -72,6 +72,15 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
     console.log(`"${text}" appeared after ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   }
 
+  test("the shared limits show what each scope has, also on a phone", async () => {
+    for (const width of [1280, 390])
+      await open({ viewport: { width, height: 900 } }, async (page) => {
+        const tables = page.getByRole("list", { name: "Shared limits" }).getByRole("listitem");
+        await tables.filter({ hasText: "partitions" }).filter({ hasText: "orders*" }).waitFor();
+        expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(width);
+      });
+  });
+
   test("a follower shows all nodes as ready, full charts and the busiest topics, also on a phone", async () => {
     await busyPoint(0);
     await open({ viewport: { width: 390, height: 800 } }, async (page) => {

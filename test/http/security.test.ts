@@ -116,6 +116,7 @@ test("tokens do not appear in logs, metrics, documentation or replies", async ()
     "/admin/state-hash",
     "/admin/problems",
     "/admin/overview",
+    "/admin/shares",
     "/ha/membership",
     "/broker/consume/none/g/0",
     "/kv/other/key",

@@ -119,6 +119,7 @@ export class GroupMembers {
     this.#bans = shares.limit({
       name: "final_leaves",
       max: tuning.goneMembersMax,
+      isRolling: true,
       total: () => this.#gone.size,
       parts: () => this.#gone.values().map((scope) => [scope, 1]),
     });

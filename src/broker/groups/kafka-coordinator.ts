@@ -70,6 +70,7 @@ export class KafkaCoordinator {
     this.#vacancies = host.shares.limit({
       name: "empty_groups",
       max: tuning.emptyGroupsMax,
+      isRolling: true,
       total: () => this.#vacant.size,
       parts: () => this.#vacant.keys().map((name) => [this.scopeOf(name), 1]),
     });

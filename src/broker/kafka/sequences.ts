@@ -1,6 +1,6 @@
 // Keeps the states of idempotent producers on the leader: the applied ones, and those in entries that are not applied yet.
 // A state goes into the entry of its records, so every later leader knows exactly the batches that its log has. Forgets
-// producers that are idle, and the oldest ones when there are too many.
+// producers that are idle, and when there are too many, the oldest ones of the scope that has most.
 
 import type { ByteWriter } from "../../lib/bytes.ts";
 import { COMMAND_HEADER_BYTES } from "../../model/command-codec.ts";
@@ -13,8 +13,11 @@ import {
   putProducer,
   SEQUENCE_MAX,
 } from "../../model/producer-codec.ts";
+import { ALL_TOPICS, type Scope } from "../../model/scopes.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
-import { ProducerTable } from "../../topics/mod.ts";
+import { type ProducerSearch, ProducerTable } from "../../topics/mod.ts";
+import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { SettledTime } from "./settled-time.ts";
 
@@ -41,17 +44,43 @@ export class Sequences {
   readonly #underWay = new ProducerTable();
   /** Its weight is the number by which those entries change the number of states. */
   readonly #growth: Pending<undefined>;
+  /** The same by scope, while tokens have scopes. */
+  readonly #growths = new Map<Scope, Pending<undefined>>();
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
+  /** The searches for the oldest producers of each scope, and under undefined of all; and the scopes for which they hold. */
+  readonly #searches = new Map<Scope | undefined, ProducerSearch>();
+  #searchedScopes: readonly Scope[] | undefined;
   readonly #oldest = newProducerState();
   #written = this.known;
   readonly #time: SettledTime;
   readonly #put = (writer: ByteWriter): void => putProducer(writer, this.#written);
 
-  constructor(replica: Replica, tuning: BrokerTuning) {
+  constructor(replica: Replica, tuning: BrokerTuning, shares: Shares) {
     this.#replica = replica;
     this.#growth = replica.leadership.pending();
     this.#tuning = tuning;
     this.#time = new SettledTime(replica, tuning);
-    replica.leadership.onEnd(() => this.#underWay.trim(Number.MAX_SAFE_INTEGER));
+    this.#shares = shares;
+    const { state } = replica;
+    const applied = partsByName(
+      shares,
+      () => replica.appliedIndex,
+      () => Array.from(state.producers.sizes, ([id, size]) => [state.byId(id)?.name, size]),
+    );
+    this.#limit = shares.limit({
+      name: "producers",
+      max: tuning.producersMax,
+      total: () => state.producers.size + this.#growth.weight,
+      parts: () => [
+        ...applied(),
+        ...Array.from(this.#growths, ([scope, { weight }]) => [scope, weight] as const),
+      ],
+    });
+    replica.leadership.onEnd(() => {
+      this.#underWay.trim(Number.MAX_SAFE_INTEGER);
+      this.#searchedScopes = undefined;
+    });
   }
 
   /** Compares a batch with the earlier batches of its producer. An unknown producer may begin at any sequence number. */
@@ -99,8 +128,8 @@ export class Sequences {
     known.counts.copyWithin(1, 0)[0] = batch.count;
     this.#write(known);
     if (!isNew) return;
-    this.#growth.set("", undefined, this.#replica.writes.openIndex, 1);
-    if (!this.#isCrowded || !this.#findOldest()) return;
+    this.#grow(batch.topicId, 1);
+    if (!this.#findSurplus()) return;
     this.evicted += 1;
     this.#forgetOldest();
   }
@@ -113,7 +142,7 @@ export class Sequences {
     const idleMs = this.#time.now() - this.#tuning.producerIdleMsMax;
     for (let left = this.#tuning.forgottenPerTickMax; left > 0 && this.#findOldest(); left--) {
       const isIdle = this.#oldest.timeMs <= idleMs;
-      if (!isIdle && !this.#isCrowded) return;
+      if (!isIdle && !this.#findSurplus()) return;
       if (!isIdle) this.evicted += 1;
       batcher.open(COMMAND_RESERVED_BYTES);
       this.#forgetOldest();
@@ -125,24 +154,51 @@ export class Sequences {
     return this.#replica.state.producers.memoryBytes + this.#underWay.memoryBytes;
   }
 
-  get #isCrowded(): boolean {
-    return this.#replica.state.producers.size + this.#growth.weight > this.#tuning.producersMax;
+  /** If there are too many producers, loads the oldest one of the scope that has most into `#oldest`. */
+  #findSurplus(): boolean {
+    const limit = this.#limit;
+    if (limit.table.total() <= limit.table.max) return false;
+    return this.#findOldest(limit.reserve === 0 ? undefined : limit.heaviest());
   }
 
-  /** Loads the oldest state into `#oldest`. Skips producers with a change under way, which a removal would undo. */
-  #findOldest(): boolean {
+  /** Loads the oldest state of a scope, or of all, into `#oldest`. Skips producers with a change under way, which a removal would undo. */
+  #findOldest(owner?: Scope): boolean {
     const { producers } = this.#replica.state;
-    for (let left = producers.size; left > 0 && producers.oldest(this.#oldest); left--) {
-      if (!this.#underWay.has(this.#oldest)) return true;
-      producers.skipOldest();
+    if (this.#searchedScopes !== this.#shares.scopes) {
+      this.#searchedScopes = this.#shares.scopes;
+      this.#searches.clear();
+      producers.endSearches();
     }
-    return false;
+    const search =
+      this.#searches.get(owner) ??
+      producers.search(
+        (place) =>
+          (owner === undefined || this.#ownerOf(place.topicId) === owner) &&
+          !this.#underWay.has(place),
+      );
+    this.#searches.set(owner, search);
+    return producers.oldest(search, this.#oldest);
   }
 
   #forgetOldest(): void {
     this.#oldest.batches = 0;
     this.#write(this.#oldest);
-    this.#growth.set("", undefined, this.#replica.writes.openIndex, -1);
+    this.#grow(this.#oldest.topicId, -1);
+  }
+
+  #grow(topicId: number, change: number): void {
+    const { leadership, writes } = this.#replica;
+    this.#growth.set("", undefined, writes.openIndex, change);
+    if (this.#limit.reserve === 0) return;
+    const owner = this.#ownerOf(topicId);
+    const growth = this.#growths.get(owner) ?? leadership.pending();
+    this.#growths.set(owner, growth);
+    growth.set("", undefined, writes.openIndex, change);
+  }
+
+  #ownerOf(topicId: number): Scope {
+    const name = this.#replica.state.byId(topicId)?.name;
+    return name === undefined ? ALL_TOPICS : this.#shares.ownerOfName(name);
   }
 
   #write(state: ProducerState): void {

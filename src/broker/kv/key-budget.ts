@@ -3,8 +3,11 @@
 // accepts as the leader. What another leader has accepted, it stores, and reports if that is too much.
 
 import type { Namespace } from "../../kv/mod.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { SharedLimit, SharedTable, Shares } from "../../model/shares.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
+import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { Namespaces } from "./namespaces.ts";
 
@@ -22,7 +25,14 @@ export const KEY_OVERHEAD_BYTES = 48;
 /** Bytes that an empty namespace, including its name, counts towards the size limit. */
 export const EMPTY_NAMESPACE_BYTES = 512;
 
-/** The use of the limits of the key-value store by the applied state. */
+/** By how much some writes grow the key-value store. */
+interface Growth {
+  readonly namespaces?: number;
+  readonly keys?: number;
+  readonly bytes: number;
+}
+
+/** The use of the limits of the key-value store. */
 export class KeyBudget {
   readonly limits: KvLimits;
   readonly #replica: Replica;
@@ -31,12 +41,76 @@ export class KeyBudget {
   /** Where the search for removable namespaces continues, so that those that must stay do not hide the others. */
   #empty: Iterator<Namespace> | undefined;
   #wasOver = false;
+  readonly #shares: Shares;
+  readonly #shared: Readonly<Record<keyof Growth, SharedLimit>>;
+  /** Their weights are the keys and the bytes that unapplied puts add. */
+  readonly #newKeys: Pending<undefined>;
+  readonly #newBytes: Pending<undefined>;
 
-  constructor(replica: Replica, limits: KvLimits, tuning: BrokerTuning, namespaces: Namespaces) {
+  constructor(
+    replica: Replica,
+    limits: KvLimits,
+    tuning: BrokerTuning,
+    namespaces: Namespaces,
+    shares: Shares,
+  ) {
     this.limits = limits;
     this.#replica = replica;
     this.#tuning = tuning;
     this.#namespaces = namespaces;
+    this.#shares = shares;
+    this.#newKeys = replica.leadership.pending();
+    this.#newBytes = replica.leadership.pending();
+    const { kv } = replica;
+    const limit = (table: Omit<SharedTable, "parts">, amount: (one: Namespace) => number) => {
+      const amounts = () => Array.from(kv.namespaces(), (one) => [one.name, amount(one)] as const);
+      const parts = partsByName(shares, () => replica.appliedIndex, amounts);
+      return shares.limit({ ...table, parts });
+    };
+    const { namespacesMax, keysMax, bytesMax } = limits;
+    const occupied = () => kv.occupiedCount + namespaces.createdCount;
+    const keys = () => kv.liveCount + this.#newKeys.weight;
+    const bytes = () => this.countedBytes + this.#newBytes.weight;
+    this.#shared = {
+      namespaces: limit({ name: "namespaces", max: namespacesMax, total: occupied }, ({ live }) =>
+        Math.min(live, 1),
+      ),
+      keys: limit(
+        { name: "keys", max: keysMax, setting: "RF_SHARED_ENTRIES", total: keys },
+        ({ live }) => live,
+      ),
+      bytes: limit(
+        { name: "key_bytes", max: bytesMax, setting: "RF_KV_BYTES", total: bytes },
+        ({ live, liveBytes }) => liveBytes + live * KEY_OVERHEAD_BYTES,
+      ),
+    };
+  }
+
+  /** Counts a put in the log entry being built, until that is applied. */
+  grow(isNew: boolean, bytes: number): void {
+    const { openIndex } = this.#replica.writes;
+    if (isNew) this.#newKeys.set("", undefined, openIndex, 1);
+    if (bytes > 0) this.#newBytes.set("", undefined, openIndex, bytes);
+  }
+
+  /** Why the scope of a namespace has no room to grow; undefined if it has. */
+  refusal(namespace: string, { namespaces = 0, keys = 0, bytes }: Growth): Refusal | undefined {
+    const owner = this.#shares.ownerOfName(namespace);
+    const shared = this.#shared;
+    if (namespaces > 0 && !shared.namespaces.fits(owner, namespaces)) {
+      const { fields, sentence } = shared.namespaces.refused(owner);
+      const message = `Cannot create another namespace: the limit is ${fields.max}${sentence}`;
+      return refuse("limit_exceeded", message, { ...fields, limit: fields.max });
+    }
+    if (keys > 0 && !shared.keys.fits(owner, keys)) {
+      const { fields, sentence } = shared.keys.refused(owner);
+      const message = `Cannot store another key: the limit is ${fields.max} (RF_SHARED_ENTRIES)`;
+      return refuse("overloaded", message + sentence, { ...fields, limit: fields.max });
+    }
+    if (bytes <= 0 || shared.bytes.fits(owner, bytes)) return undefined;
+    const { fields, sentence } = shared.bytes.refused(owner);
+    const message = `Cannot store ${bytes} more bytes of keys and values: the limit is ${fields.max} (RF_KV_BYTES)`;
+    return refuse("overloaded", message + sentence, { ...fields, max_bytes: fields.max });
   }
 
   /** The bytes that count against `bytesMax`. Remnants within their share do not: they make way for keys. */
@@ -45,10 +119,12 @@ export class KeyBudget {
     return this.#keyBytes + Math.max(0, remnants - this.#shareBytes);
   }
 
-  /** Whether the keys with a value exceed a limit of this node, because they were accepted under a higher one. */
+  /** Whether the keys with a value exceed a limit of this node and its reserves, because they were accepted under a higher one. */
   get isOver(): boolean {
-    const { keysMax, bytesMax } = this.limits;
-    return this.#keyBytes > bytesMax || this.#replica.kv.liveCount > keysMax;
+    const { keys, bytes } = this.#shared;
+    const most = ({ table, reserve }: SharedLimit) =>
+      table.max + reserve * this.#shares.scopes.length;
+    return this.#keyBytes > most(bytes) || this.#replica.kv.liveCount > most(keys);
   }
 
   get #keyBytes(): number {

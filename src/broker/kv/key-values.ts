@@ -15,9 +15,11 @@ import {
   putKvPut,
 } from "../../model/kv-codec.ts";
 import { DUPLICATE, firstWrite, NO_ENTRY, SYNCED } from "../../model/produce.ts";
+import type { Shares } from "../../model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import {
   Idempotency,
+  type KeyGuard,
   namedKey,
   namespaceScope,
   rememberedBytes,
@@ -68,21 +70,24 @@ export class KeyValues {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #keys: Idempotency;
-  /** Unapplied key-value changes, by namespace and key. `weight` counts the keys that they create. */
+  /** Unapplied key-value changes, by namespace and key. */
   readonly #pending: Pending<PendingKey>;
   readonly #namespaces: Namespaces;
-  /** Sums the bytes that unapplied puts will add to the key-value store. */
-  readonly #bytes: Pending<undefined>;
   #lastLookMs = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, limits: KvLimits, tuning: BrokerTuning) {
+  constructor(
+    replica: Replica,
+    limits: KvLimits,
+    tuning: BrokerTuning,
+    shares: Shares,
+    guard: KeyGuard,
+  ) {
     this.#replica = replica;
     this.#pending = replica.leadership.pending();
-    this.#bytes = replica.leadership.pending();
     this.#tuning = tuning;
     this.#namespaces = new Namespaces(replica);
-    this.budget = new KeyBudget(replica, limits, tuning, this.#namespaces);
-    this.#keys = new Idempotency(replica);
+    this.budget = new KeyBudget(replica, limits, tuning, this.#namespaces, shares);
+    this.#keys = new Idempotency(replica, guard);
   }
 
   /** Accepts a put or deletion in the key-value store, or returns the reason for refusing it. */
@@ -114,6 +119,7 @@ export class KeyValues {
   /** Whether the request's idempotency key was used before, under the namespace's id or its name. If so, answers the request. */
   #isRepeat(waiter: number, request: KvWrite, idempotencyKey: Uint8Array): boolean {
     const { namespace, addition } = request;
+    this.#keys.guard.beforeKeys(1);
     this.#print(request);
     const note = addition && ((sum: Uint8Array) => addition.note(Number(decodeText(sum))));
     const id = this.#idOf(namespace);
@@ -154,7 +160,9 @@ export class KeyValues {
     const detail = (addition && step.value) ?? NO_DETAIL;
     const bytes =
       this.bytesOf(step) + rememberedBytes(named?.key ?? idempotencyKey) + detail.length;
-    const tooLarge = this.sizeRefusal(bytes) ?? this.#bytesRefusal(isLeftEmpty ? emptyBytes : 0);
+    const tooLarge =
+      this.sizeRefusal(bytes) ??
+      (isLeftEmpty ? this.budget.refusal(step.namespace, { bytes: emptyBytes }) : undefined);
     if (tooLarge !== undefined) return tooLarge;
     replica.batcher.open(bytes);
     const cas = isChange ? this.add(step, isExpired) : 0;
@@ -291,44 +299,23 @@ export class KeyValues {
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
     const { kv } = this.#replica;
-    const { keysMax, namespacesMax } = this.budget.limits;
     const puts = steps.filter(({ value }) => value !== undefined);
     // An empty key-value namespace does not count towards the namespace limit. Only its name remains, and counts towards the byte limit.
     const fresh = new Set(puts.map(({ namespace }) => namespace));
     for (const name of fresh)
       if ((kv.namespace(name)?.live ?? 0) > 0 || this.#namespaces.isNew(name)) fresh.delete(name);
-    const occupied = kv.occupiedCount + this.#namespaces.createdCount;
     if (fresh.size > 0 && fresh.size > this.#namespaces.idsLeft)
       return refuse("limit_exceeded", "Cannot create another namespace: all ids have been used");
-    if (fresh.size > 0 && occupied + fresh.size > namespacesMax)
-      return refuse(
-        "limit_exceeded",
-        `Cannot create another namespace: the limit is ${namespacesMax}`,
-        {
-          limit: namespacesMax,
-          max: namespacesMax,
-        },
-      );
-    const keys = steps.reduce((sum, step) => sum + this.#newKeys(step), 0);
-    if (keys > 0 && kv.liveCount + this.#pending.weight + keys > keysMax)
-      return refuse(
-        "overloaded",
-        `Cannot store another key: the limit is ${keysMax} (RF_SHARED_ENTRIES)`,
-        { limit: keysMax },
-      );
-    return this.#bytesRefusal(steps.reduce((sum, step) => sum + this.#growth(step), 0));
-  }
-
-  /** Returns a refusal if the key-value store has no room to grow by `bytes`. */
-  #bytesRefusal(bytes: number): Refusal | undefined {
-    const { bytesMax } = this.budget.limits;
-    if (bytes <= 0 || this.budget.countedBytes + this.#bytes.weight + bytes <= bytesMax)
-      return undefined;
-    return refuse(
-      "overloaded",
-      `Cannot store ${bytes} more bytes of keys and values: the limit is ${bytesMax} (RF_KV_BYTES)`,
-      { max_bytes: bytesMax },
-    );
+    const growth = {
+      namespaces: fresh.size,
+      keys: steps.reduce((sum, step) => sum + this.#newKeys(step), 0),
+      bytes: steps.reduce((sum, step) => sum + this.#growth(step), 0),
+    };
+    for (const { namespace } of puts) {
+      const refusal = this.budget.refusal(namespace, growth);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
   }
 
   /** Change in the number of keys that a put or deletion causes: 1, 0 or -1. */
@@ -392,8 +379,8 @@ export class KeyValues {
     const after = { cas: cas + 1, isLive, deadlineMs: isLive ? deadlineMs : 0, bytes, counter };
     const isNew = isLive && !before.isLive;
     const growth = this.#growth(step);
-    this.#pending.set(pendingName(namespaceId, key), after, openIndex, isNew ? 1 : 0);
-    if (growth > 0) this.#bytes.set("", undefined, openIndex, growth);
+    this.#pending.set(pendingName(namespaceId, key), after, openIndex);
+    this.budget.grow(isNew, growth);
     return cas + 1;
   }
 

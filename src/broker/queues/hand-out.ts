@@ -199,8 +199,8 @@ export class HandOut {
 
   /** Selects messages for leasing from a partition's records that the queue has not read yet. */
   #first(queue: Queue, topic: Topic, partition: number, limit: number, plan: Plan): void {
-    const { queueMessagesMax, queueLooksMax } = this.#tuning;
-    const room = this.#changes.roomFor(queue, queueMessagesMax);
+    const { queueLooksMax } = this.#tuning;
+    const room = this.#changes.roomFor(queue);
     const { nextOffset } = this.#changes.positionOf(queue, partition);
     const endOffset = topic.nextOffset[partition] ?? 0;
     let offset = this.#unseenOffset(queue, topic, partition);

@@ -104,8 +104,8 @@ export class Gathering {
 
   #take(search: Search, batch: RecordBatch, endOffset: number): void {
     const { queue, gatherer, found } = search;
-    const { queueChainMax, queueMessagesMax } = this.#tuning;
-    const room = this.#changes.roomFor(queue, queueMessagesMax);
+    const { queueChainMax } = this.#tuning;
+    const room = this.#changes.roomFor(queue);
     // The gatherer makes room for one more message when it is settled.
     const foundMax = Math.max(1, Math.min(queueChainMax, room >> 1));
     const { offsets, records, to } = describeAll(queue, gatherer.partition, search.offset, batch);

@@ -5,8 +5,10 @@ import { putCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
 import { GATHERS, type HeldMessage, type QueuePosition } from "../../model/queue.ts";
 import { HELD, putMessageHeld, putMessageSettled, SETTLED } from "../../model/queue-codec.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { abortedCountOf, type Queue, type Topic } from "../../topics/mod.ts";
+import { partsByName } from "../owned.ts";
 
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
@@ -20,14 +22,33 @@ export class QueueChanges {
   readonly #positions: Pending<QueuePosition>;
   /** The gatherers of keys, as unapplied log entries leave them; `none` if a key no longer has one. */
   readonly #gatherers: Pending<HeldMessage | "none">;
+  readonly #shares: Shares;
+  readonly #held: SharedLimit;
 
-  constructor(replica: Replica) {
+  /** @param messagesMax Limit of unsettled messages in all queues together. */
+  constructor(replica: Replica, shares: Shares, messagesMax: number) {
     this.#replica = replica;
     this.#messages = replica.leadership.pending();
     this.#added = replica.leadership.pending();
     this.#keys = replica.leadership.pending();
     this.#positions = replica.leadership.pending();
     this.#gatherers = replica.leadership.pending();
+    this.#shares = shares;
+    const { state } = replica;
+    this.#held = shares.limit({
+      name: "queue_messages",
+      max: messagesMax,
+      total: () => state.queues.heldCount + this.#added.weight,
+      parts: partsByName(
+        shares,
+        () => replica.appliedIndex,
+        () =>
+          Array.from(state.queues.all(), (one) => [
+            state.byId(one.topicId)?.name,
+            one.messages.size,
+          ]),
+      ),
+    });
   }
 
   /** Whether every node understands messages that come back, gatherers, and the counts of lost and redriven messages. */
@@ -36,14 +57,12 @@ export class QueueChanges {
   }
 
   /**
-   * Number of additional unsettled messages that a work queue can hold. All queues share one limit. A queue may hold at
-   * most as many messages as remain free
-   * under the limit, so that other queues can always hold some. Settlements in flight do not count yet.
-   * @param messagesMax Limit of unsettled messages in all queues together.
+   * Number of additional unsettled messages that a work queue can hold. It may hold at most as many as remain free for its
+   * scope, so that other queues can always hold some. Settlements in flight do not count yet.
    */
-  roomFor({ messages }: Queue, messagesMax: number): number {
-    const held = this.#replica.state.queues.heldCount + this.#added.weight;
-    return Math.max(0, Math.ceil((messagesMax - held - messages.size) / 2));
+  roomFor({ messages, topicId }: Queue): number {
+    const owner = this.#shares.ownerOfName(this.#replica.state.byId(topicId)?.name ?? "");
+    return Math.max(0, Math.ceil((this.#held.room(owner) - messages.size) / 2));
   }
 
   /** Whether an unapplied log entry changes this message of a work queue. */

@@ -3,6 +3,7 @@
 
 import { isColdWait } from "../../model/cold-reads.ts";
 import type { HeldMessage } from "../../model/queue.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
   type Looks,
@@ -11,6 +12,7 @@ import {
   type QueueMessages,
   type Topic,
 } from "../../topics/mod.ts";
+import { partsByName } from "../owned.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Foreseen } from "./foreseen.ts";
@@ -32,6 +34,8 @@ export class QueueCounts {
   readonly #replica: Replica;
   readonly #read: ReadRecords;
   readonly #tuning: BrokerTuning;
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
   #table: MessageTable;
   readonly #foreseen = new Map<number, Foreseen>();
   /** The foreseen records of deleted queues, whose memory is freed in small steps. */
@@ -43,11 +47,25 @@ export class QueueCounts {
   /** Called with a queue that was deleted. */
   onDeleted: (queue: Queue) => void = () => undefined;
 
-  constructor(replica: Replica, read: ReadRecords, tuning: BrokerTuning) {
+  constructor(replica: Replica, read: ReadRecords, tuning: BrokerTuning, shares: Shares) {
     this.#replica = replica;
     this.#read = read;
     this.#tuning = tuning;
     this.#table = new MessageTable(replica.state.tuning);
+    this.#shares = shares;
+    const total = (): number => this.#table.size;
+    this.#limit = shares.limit({
+      name: "foreseen_messages",
+      max: tuning.queueForeseenMax,
+      isRolling: true,
+      total,
+      parts: partsByName(shares, total, () =>
+        Array.from(this.#foreseen.values(), ({ queue, messages }) => [
+          replica.state.byId(queue.topicId)?.name,
+          messages.size,
+        ]),
+      ),
+    });
     replica.leadership.onEnd(() => this.#drop());
   }
 
@@ -145,7 +163,8 @@ export class QueueCounts {
     for (let partition = 0; partition < topic.partitions; partition++) {
       const offset = foreseen.unreadOffset(topic, partition);
       if (offset >= (topic.nextOffset[partition] ?? 0)) continue;
-      if (this.#table.size >= this.#tuning.queueForeseenMax || nowMs < foreseen.restsUntilMs) break;
+      if (!this.#limit.fits(this.#shares.ownerOfName(topic.name)) || nowMs < foreseen.restsUntilMs)
+        break;
       const reading = this.#reading ?? this.#readAhead(foreseen, partition, offset, budget);
       if (reading !== undefined) return reading;
       hasMore = true;

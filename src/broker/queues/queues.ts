@@ -15,6 +15,7 @@ import {
 } from "../../model/queue.ts";
 import { SETTLED } from "../../model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { TransactionAck } from "../../model/transaction.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
@@ -28,6 +29,7 @@ import {
 import type { Controls } from "../controls.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
 import type { GroupMembers } from "../groups/group-members.ts";
+import { partsByName } from "../owned.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -107,6 +109,7 @@ interface QueueParts {
   readonly members: GroupMembers;
   readonly read: ReadRecords;
   readonly rules: RecordRules;
+  readonly shares: Shares;
 }
 
 /** Manages work queues on the leader: leases their messages to workers, and settles the messages. */
@@ -124,18 +127,32 @@ export class Queues {
   readonly #settling: Settling;
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
 
   constructor(
-    { replica, controls, groupCommits, members, read, rules }: QueueParts,
+    { replica, controls, groupCommits, members, read, rules, shares }: QueueParts,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
     this.#controls = controls;
     this.#members = members;
     this.#tuning = tuning;
-    this.#changes = new QueueChanges(replica);
+    this.#shares = shares;
+    const { state } = replica;
+    this.#limit = shares.limit({
+      name: "queues",
+      max: tuning.queuesMax,
+      total: () => state.queues.size,
+      parts: partsByName(
+        shares,
+        () => replica.appliedIndex,
+        () => Array.from(state.queues.all(), ({ topicId }) => [state.byId(topicId)?.name, 1]),
+      ),
+    });
+    this.#changes = new QueueChanges(replica, shares, tuning.queueMessagesMax);
     this.#unseen = new UnseenRecords(read, tuning);
-    this.#counts = new QueueCounts(replica, read, tuning);
+    this.#counts = new QueueCounts(replica, read, tuning, shares);
     this.#counts.onDeleted = ({ id }) => {
       for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++)
         this.#unseen.forget(id, partition);
@@ -201,7 +218,6 @@ export class Queues {
     settings: QueueSettings,
   ): Refusal | undefined {
     const { state } = this.#replica;
-    const { queuesMax } = this.#tuning;
     if (topic.mode !== "sealed")
       return refuse(
         "invalid_parameter",
@@ -225,9 +241,11 @@ export class Queues {
         return wrongMode(group, "a cursor group");
     if (this.#members.refusal(topic.id, group, []) !== undefined)
       return wrongMode(group, "a cursor group");
-    if (state.queues.size < queuesMax) return undefined;
-    const message = `Cannot create another work queue: the limit is ${queuesMax}`;
-    return refuse("limit_exceeded", message, { limit: "queues", max: queuesMax });
+    const owner = this.#shares.ownerOfName(topic.name);
+    if (this.#limit.fits(owner)) return undefined;
+    const { fields, sentence } = this.#limit.refused(owner);
+    const message = `Cannot create another work queue: the limit is ${fields.max}${sentence}`;
+    return refuse("limit_exceeded", message, fields);
   }
 
   /** Deletes a work queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
@@ -407,7 +425,7 @@ export class Queues {
   }
 
   #statusOf(queue: Queue, topic: Topic): QueueStatus {
-    const isFull = this.#changes.roomFor(queue, this.#tuning.queueMessagesMax) === 0;
+    const isFull = this.#changes.roomFor(queue) === 0;
     return {
       ...this.#counts.of(queue, topic),
       dead: queue.total("deadCount") - queue.total("redrivenCount"),

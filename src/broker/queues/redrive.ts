@@ -109,7 +109,7 @@ export class Redrive {
   constructor(parts: RedriveParts, tuning: BrokerTuning) {
     this.#parts = parts;
     this.#tuning = tuning;
-    this.#revival = new Revival(parts.replica, parts.changes, parts.read, parts.rules, tuning);
+    this.#revival = new Revival(parts.replica, parts.changes, parts.read, parts.rules);
   }
 
   /** Gives dead letters back to their queues. If it fails, the earlier letters stay sent. */

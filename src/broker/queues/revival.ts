@@ -8,7 +8,6 @@ import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../model/queu
 import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordRules } from "../record-rules.ts";
-import type { BrokerTuning } from "../tuning.ts";
 import { copyRecord, readRecord } from "./dead-letters.ts";
 import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
@@ -38,20 +37,12 @@ export class Revival {
   readonly #changes: QueueChanges;
   readonly #read: ReadRecords;
   readonly #rules: RecordRules;
-  readonly #tuning: BrokerTuning;
 
-  constructor(
-    replica: Replica,
-    changes: QueueChanges,
-    read: ReadRecords,
-    rules: RecordRules,
-    tuning: BrokerTuning,
-  ) {
+  constructor(replica: Replica, changes: QueueChanges, read: ReadRecords, rules: RecordRules) {
     this.#rules = rules;
     this.#replica = replica;
     this.#changes = changes;
     this.#read = read;
-    this.#tuning = tuning;
   }
 
   /** The queue that a letter names; undefined unless that queue names the letter's topic, because anybody can write headers. */
@@ -87,7 +78,7 @@ export class Revival {
   }
 
   hasRoom(queue: Queue): boolean {
-    return this.#changes.roomFor(queue, this.#tuning.queueMessagesMax) > 0;
+    return this.#changes.roomFor(queue) > 0;
   }
 
   /** Adds a letter's job to the log entry being built. @param moreBytes Space to reserve in that entry, unless the letter is skipped. */

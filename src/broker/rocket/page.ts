@@ -35,7 +35,7 @@ export class RocketPage {
   lastTimestampMs = 0;
   /** The next newer memory page of the same partition. */
   newer: RocketPage | undefined;
-  /** Neighbours in the eviction list, which links the memory pages of all partitions, oldest first. */
+  /** Neighbours in the eviction list, which links the memory pages of one scope, oldest first. */
   before: RocketPage | undefined;
   after: RocketPage | undefined;
   /** Whether a record was appended to this memory page since the last search for a page to evict. */

@@ -1,8 +1,11 @@
 // Holds the records of rocket (in-memory) topics in memory pages, taken from one memory budget. When a partition exceeds its limit, its oldest
-// records are evicted. When the budget is used up, the oldest page of all partitions is evicted. There is no object per record.
+// records are evicted. When the budget is used up, the oldest page of the scope that has most is evicted. There is no
+// object per record.
 
 import { assert } from "../../lib/assert.ts";
 import { type RecordSlice, type RecordTraits, recordSize } from "../../model/record.ts";
+import type { Scope } from "../../model/scopes.ts";
+import { type SharedLimit, Shares } from "../../model/shares.ts";
 import { BROKER_TUNING, type BrokerTuning } from "../tuning.ts";
 import { RocketPage } from "./page.ts";
 
@@ -20,15 +23,43 @@ export const ROCKET_LIMITS: RocketLimits = {
   partitionBytesMax: 64 << 20,
 };
 
+/** The pages of one scope, in the order of eviction. */
+class PageList {
+  oldest: RocketPage | undefined;
+  #newest: RocketPage | undefined;
+  bytes = 0;
+
+  link(page: RocketPage): void {
+    page.before = this.#newest;
+    page.after = undefined;
+    if (this.#newest === undefined) this.oldest = page;
+    else this.#newest.after = page;
+    this.#newest = page;
+    this.bytes += page.bytes.length;
+  }
+
+  unlink(page: RocketPage): void {
+    if (page.before === undefined) this.oldest = page.after;
+    else page.before.after = page.after;
+    if (page.after === undefined) this.#newest = page.before;
+    else page.after.before = page.before;
+    page.before = undefined;
+    page.after = undefined;
+    this.bytes -= page.bytes.length;
+  }
+}
+
 /** The in-memory records of one partition of a rocket topic. */
 export class RocketPartition {
   readonly key: number;
+  readonly topic: string;
   nextOffset: number;
   storedBytes = 0;
   oldest: RocketPage | undefined;
   newest: RocketPage | undefined;
 
-  constructor(key: number, nextOffset: number) {
+  constructor(key: number, nextOffset: number, topic: string) {
+    this.topic = topic;
     this.key = key;
     this.nextOffset = nextOffset;
   }
@@ -58,14 +89,17 @@ export class RocketRing {
   readonly #partitions = new Map<number, RocketPartition>();
   /** Unused memory pages that are kept for reuse, by size. */
   readonly #spare = new Map<number, RocketPage[]>();
-  #oldest: RocketPage | undefined;
-  #newest: RocketPage | undefined;
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
+  /** The pages in use by scope, and the scopes among which they are divided. */
+  #lists = new Map<Scope, PageList>();
+  #scopes: readonly Scope[] = [];
   /** Bytes of all allocated memory pages, including spare pages. */
   bytes = 0;
   /** Number of records that were evicted from rocket (in-memory) topics for lack of space, since the node started. */
   evicted = 0;
 
-  constructor(limits: RocketLimits, tuning: BrokerTuning = BROKER_TUNING) {
+  constructor(limits: RocketLimits, tuning: BrokerTuning = BROKER_TUNING, shares = new Shares()) {
     assert(
       limits.partitionBytesMax <= limits.bytesMax,
       "The limit of one partition must be within the limit of all",
@@ -73,6 +107,33 @@ export class RocketRing {
     this.#limits = limits;
     this.#pageBytesMin = tuning.rocketPageBytesMin;
     this.#pageBytesMax = tuning.rocketPageBytesMax;
+    this.#shares = shares;
+    this.#limit = shares.limit({
+      name: "rocket_bytes",
+      max: limits.bytesMax,
+      setting: "RF_ROCKET_BYTES",
+      isRolling: true,
+      total: () => this.bytes,
+      parts: () => Array.from(this.#currentLists(), ([scope, { bytes }]) => [scope, bytes]),
+    });
+  }
+
+  /** Divides the pages again if the scopes have changed. */
+  #currentLists(): Map<Scope, PageList> {
+    if (this.#scopes === this.#shares.scopes) return this.#lists;
+    this.#scopes = this.#shares.scopes;
+    const former = this.#lists;
+    this.#lists = new Map(this.#scopes.map((scope) => [scope, new PageList()]));
+    for (const list of former.values())
+      for (let page = list.oldest; page !== undefined; page = list.oldest) {
+        list.unlink(page);
+        this.#listOf(this.#partitions.get(page.owner) as RocketPartition).link(page);
+      }
+    return this.#lists;
+  }
+
+  #listOf({ topic }: RocketPartition): PageList {
+    return this.#currentLists().get(this.#shares.ownerOfName(topic)) as PageList;
   }
 
   /** Maximum bytes of records in one produce request to a rocket (in-memory) topic: half of what a partition may hold. */
@@ -86,10 +147,10 @@ export class RocketRing {
   }
 
   /** Returns an in-memory partition, and creates it if needed. A new partition begins at `nextOffset`. */
-  partition(key: number, nextOffset: number): RocketPartition {
+  partition(key: number, nextOffset: number, topic = ""): RocketPartition {
     const known = this.#partitions.get(key);
     if (known !== undefined) return known;
-    const partition = new RocketPartition(key, nextOffset);
+    const partition = new RocketPartition(key, nextOffset, topic);
     this.#partitions.set(key, partition);
     return partition;
   }
@@ -147,7 +208,7 @@ export class RocketRing {
     if (partition.newest === undefined) partition.oldest = page;
     else partition.newest.newer = page;
     partition.newest = page;
-    this.#link(page);
+    this.#listOf(partition).link(page);
     return page;
   }
 
@@ -175,15 +236,16 @@ export class RocketRing {
     return false;
   }
 
-  /** Evicts the oldest memory page. A page that its partition has written to since the last check gets a second chance. */
+  /** Evicts the oldest page of the scope that has most. A page that its partition has written to since the last check gets a second chance. */
   #evict(): void {
-    let page = this.#oldest;
-    assert(page !== undefined, "There must be a page to drop");
+    const list = this.#currentLists().get(this.#limit.heaviest());
+    let page = list?.oldest;
+    assert(list !== undefined && page !== undefined, "There must be a page to drop");
     while (page.isFresh && page.newer === undefined) {
       page.isFresh = false;
-      this.#unlink(page);
-      this.#link(page);
-      page = this.#oldest as RocketPage;
+      list.unlink(page);
+      list.link(page);
+      page = list.oldest as RocketPage;
     }
     const partition = this.#partitions.get(page.owner);
     assert(partition?.oldest !== undefined, "A page must belong to a partition");
@@ -198,7 +260,7 @@ export class RocketRing {
     partition.oldest = page.newer;
     if (page.newer === undefined) partition.newest = undefined;
     page.newer = undefined;
-    this.#unlink(page);
+    this.#listOf(partition).unlink(page);
     const size = page.bytes.length;
     const isUsual = size <= this.#pageBytesMax && (size & (size - 1)) === 0;
     if (!isUsual) {
@@ -208,23 +270,6 @@ export class RocketRing {
     const pages = this.#spare.get(size) ?? [];
     this.#spare.set(size, pages);
     pages.push(page);
-  }
-
-  #link(page: RocketPage): void {
-    page.before = this.#newest;
-    page.after = undefined;
-    if (this.#newest === undefined) this.#oldest = page;
-    else this.#newest.after = page;
-    this.#newest = page;
-  }
-
-  #unlink(page: RocketPage): void {
-    if (page.before === undefined) this.#oldest = page.after;
-    else page.before.after = page.after;
-    if (page.after === undefined) this.#newest = page.before;
-    else page.after.before = page.before;
-    page.before = undefined;
-    page.after = undefined;
   }
 
   /**
@@ -330,8 +375,8 @@ export class RocketRing {
   clear(): void {
     this.#partitions.clear();
     this.#spare.clear();
-    this.#oldest = undefined;
-    this.#newest = undefined;
+    this.#lists.clear();
+    this.#scopes = [];
     this.bytes = 0;
   }
 }

@@ -7,6 +7,7 @@ import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { DUPLICATE, NO_ENTRY, type ProduceRequest, SYNCED } from "../../model/produce.ts";
 import type { RecordSlice } from "../../model/record.ts";
+import type { Shares } from "../../model/shares.ts";
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { NO_ROCKET_KEY, type RetentionRule, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -36,10 +37,10 @@ export class RocketTopics {
   readonly #lanes = new Map<number, Lane>();
   #waiting = 0;
 
-  constructor(replica: Replica, limits: RocketLimits, tuning: BrokerTuning) {
+  constructor(replica: Replica, limits: RocketLimits, tuning: BrokerTuning, shares: Shares) {
     this.#replica = replica;
     this.#tuning = tuning;
-    this.#ring = new RocketRing(limits, tuning);
+    this.#ring = new RocketRing(limits, tuning, shares);
     replica.leadership.onEnd(() => this.#drop());
   }
 
@@ -119,7 +120,7 @@ export class RocketTopics {
     const lane: Lane = {
       topic,
       partition,
-      records: this.#ring.partition(key, reservedEnd),
+      records: this.#ring.partition(key, reservedEnd, topic.name),
       reservedEnd,
       isReserving: false,
       waiting: [],

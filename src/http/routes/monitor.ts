@@ -1,11 +1,13 @@
-// Routes that show what the monitor has found: problems, the last hour, and the nodes and busiest topics.
+// Routes that show what the monitor has found: problems, the last hour, the nodes and busiest topics, and shared limits.
 
 import { succeed } from "../../lib/result.ts";
+import { covers, type Scope, shownScope } from "../../model/scopes.ts";
+import { isFull, usesOf } from "../../model/share-usage.ts";
 import { HISTORY_STEP_MS, PROBLEMS_MAX } from "../../monitor/mod.ts";
 import type { Grant } from "../../serving/mod.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { guarded, type Route, type RouteDoc } from "../route.ts";
-import { HistoryReply, OverviewReply, ProblemsReply } from "../schemas/monitor.ts";
+import { HistoryReply, OverviewReply, ProblemsReply, SharesReply } from "../schemas/monitor.ts";
 import type { HttpServices } from "../services.ts";
 
 const BUSIEST_MAX = 10;
@@ -45,14 +47,30 @@ const OVERVIEW: RouteDoc = {
   reply: OverviewReply,
 };
 
+const SHARES: RouteDoc = {
+  method: "GET",
+  path: "/admin/shares",
+  id: "listShares",
+  summary: "Show which scope uses how much of the limits that all tokens share",
+  description:
+    "The figures are those of this node. A token for some topics sees only the scopes that it covers.",
+  tag: "cluster",
+  access: "read",
+  reply: SharesReply,
+};
+
+const sees = (grant: Grant | undefined, scope: Scope): boolean =>
+  grant !== undefined && covers(grant.scope, scope);
+
 /** Creates the routes of the monitor. They also answer while the node is not ready. */
 export const monitorRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, PROBLEMS, ({ grant }) => {
     const seen = services.monitor
       .problems()
-      .filter(({ topic }) => topic === undefined || grant?.covers(topic));
+      .filter(({ topic }) => topic === undefined || grant?.covers(topic))
+      .filter(({ scope }) => scope === undefined || sees(grant, scope));
     const problems = seen.slice(0, PROBLEMS_MAX).map((problem) => {
-      const { code, severity, message, docs, node, topic, group, queue } = problem;
+      const { code, severity, message, docs, node, topic, group, queue, scope } = problem;
       return {
         code,
         severity,
@@ -62,6 +80,7 @@ export const monitorRoutes = (services: HttpServices): readonly Route[] => [
         topic,
         group,
         queue,
+        scope,
       };
     });
     return succeed(jsonReply({ ok: true, problems, truncated: seen.length >= PROBLEMS_MAX }));
@@ -86,7 +105,20 @@ export const monitorRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, OVERVIEW, ({ grant }) =>
     succeed(jsonReply({ ok: true, ...nodesOf(services), ...topicsOf(services, grant) })),
   ),
+  guarded(services, SHARES, ({ grant }) =>
+    succeed(jsonReply({ ok: true, tables: tablesOf(services, grant) })),
+  ),
 ];
+
+const tablesOf = ({ shares }: HttpServices, grant: Grant | undefined) =>
+  Array.from(shares.limits(), (limit) => {
+    const { name, max, setting = null } = limit.table;
+    const scopes = usesOf(limit)
+      .filter(({ scope }) => sees(grant, scope))
+      .map((use) => ({ ...use, scope: shownScope(use.scope) }));
+    const used = scopes.reduce((sum, one) => sum + one.used, 0);
+    return { name, max, setting, reserve: limit.reserve, full: isFull(limit), used, scopes };
+  });
 
 function nodesOf({ broker, monitor }: HttpServices) {
   const { nodes: members, leaderId, term } = broker.membership();

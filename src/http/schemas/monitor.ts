@@ -21,6 +21,7 @@ export const ProblemsReply = v.strictObject({
       topic: v.optional(v.string()),
       group: v.optional(v.string()),
       queue: v.optional(v.string()),
+      scope: v.optional(v.string()),
     }),
   ),
   truncated: v.pipe(v.boolean(), v.description("`true`: there may be more.")),
@@ -40,6 +41,22 @@ export const HistoryReply = v.strictObject({
   write_p99_ms: series("The 99th percentile of the same."),
   lag: series("Records that groups have not committed."),
   ready_jobs: series("Jobs that wait for a worker."),
+});
+
+/** Reply with the use of the shared tables. */
+export const SharesReply = v.strictObject({
+  ok: yes,
+  tables: v.array(
+    v.strictObject({
+      name: text("Later versions add tables."),
+      max: count,
+      setting: v.nullable(text("The setting that changes `max`.")),
+      reserve: v.pipe(count, v.description("What each scope can have when the table is full.")),
+      full: v.boolean(),
+      used: v.pipe(count, v.description("The sum of the listed scopes.")),
+      scopes: v.array(v.strictObject({ scope: v.string(), used: count, refusals: count })),
+    }),
+  ),
 });
 
 const known = v.nullable(count);

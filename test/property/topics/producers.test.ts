@@ -68,7 +68,8 @@ test("the table has the latest state of each producer, gives up the oldest first
         apply(fresh, state);
       }
       const times: number[] = [];
-      while (table.oldest(found)) {
+      const search = table.search(() => true);
+      while (table.oldest(search, found)) {
         times.push(found.timeMs);
         apply(table, { ...found, batches: 0 });
       }

@@ -119,6 +119,7 @@ export async function startHttpNode(
     node: () => probe,
     certificates: () => [],
     memoryPlan: memoryPlanOf(config),
+    shares: serving.shares,
   };
   const metrics = createMetrics(sources, {
     topicsMax: limits.METRIC_TOPICS_MAX,

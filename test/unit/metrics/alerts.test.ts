@@ -50,6 +50,15 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_idempotency_evictions_total: "0+1" },
     { ayder_idempotency_evictions_total: "7" },
   ],
+  AyderSharedTableFull: [
+    {
+      'ayder_share_used{scope="a"}': "1",
+      'ayder_share_used{scope="b"}': "9",
+      ayder_share_full: "1",
+    },
+    { 'ayder_share_used{scope="b"}': "9", ayder_share_full: "0" },
+    { scope: "b" },
+  ],
   AyderDamageNotRepaired: [{ ayder_ha_damaged_segments: "1" }, { ayder_ha_damaged_segments: "0" }],
   AyderTurnTooLong: [{ ayder_turn_longest_seconds: "2" }, { ayder_turn_longest_seconds: "0.01" }],
   AyderLeadChangesOften: [{ ayder_ha_elections_total: "0+1" }, { ayder_ha_elections_total: "9" }],

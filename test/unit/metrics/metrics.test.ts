@@ -13,6 +13,7 @@ import {
   createMetrics,
   type MetricsSources,
 } from "../../../src/metrics/mod.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -63,6 +64,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
       http: { probe: http },
       node: () => node,
       certificates: () => [],
+      shares: new Shares(),
       memoryPlan: { limitBytes: 1e9, shares: { replies: 6 } },
     },
     LIMITS,

@@ -1,4 +1,4 @@
-// The overview: what is wrong, the figures of the last hour, the nodes and the busiest topics.
+// The overview: what is wrong, the figures of the last hour, the nodes, the busiest topics and the shared limits.
 
 import type { VNode } from "preact";
 import { useContext } from "preact/hooks";
@@ -12,6 +12,7 @@ import { Charts } from "./charts.tsx";
 import { Busiest, Nodes } from "./lists.tsx";
 import "./overview.css";
 import { Problems } from "./problems.tsx";
+import { Shares } from "./shares.tsx";
 
 const OVERVIEW = { path: "/admin/overview" };
 
@@ -57,6 +58,7 @@ export function OverviewView(_: Address): VNode {
               <Nodes nodes={data.nodes} call={OVERVIEW} />
               <Busiest topics={data.busiest_topics} call={OVERVIEW} />
             </div>
+            <Shares />
           </>
         )}
       </Shown>

@@ -11,7 +11,7 @@ export class Budget {
   /** Leaves out `ALL_TOPICS`, so that a node without scopes pays for no map. */
   readonly #scoped = new Tally();
 
-  constructor(shares: Shares, table: Pick<SharedTable, "name" | "max" | "setting">) {
+  constructor(shares: Shares, table: Omit<SharedTable, "total" | "parts">) {
     this.limit = shares.limit({
       ...table,
       get max() {

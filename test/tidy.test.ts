@@ -33,6 +33,8 @@ const FORMAT_LIMITS = [
   "log/backup/format.ts: BACKUP_PIECE_BYTES",
   "log/backup/format.ts: END_MARK_BYTES",
   "log/backup/format.ts: HEAD_TEXT_BYTES_MAX",
+  "log/compaction/key-map.ts: PAGES_MAX",
+  "log/compaction/key-map.ts: PAGE_SLOTS_MIN",
   "log/format/archive.ts: SCAN_BYTES",
   "log/format/segment-scan.ts: PIECE_BYTES",
   "log/format/segment.ts: ENTRY_BYTES_MAX",

@@ -1,7 +1,7 @@
 // Jobs on files that would block the serving thread. Input and output are plain data, because a job runs on another thread.
 // `run-job.ts` runs them.
 
-import type { SieveOrder } from "./compaction/sieve.ts";
+import type { SieveOrder } from "./compaction/sieve-order.ts";
 import type { ChainEnd } from "./format/segment.ts";
 
 /** A background job that writes the offset index and the file of state changes (delta) of one sealed segment. */
@@ -96,6 +96,18 @@ export interface KeyJob {
   readonly order: SieveOrder;
 }
 
+/** A job that writes pages of the key map to the temporary file (`spill_keys`), or merges them there (`merge_keys`). */
+export interface SpillJob {
+  readonly kind: "spill_keys" | "merge_keys";
+  readonly map: SharedArrayBuffer;
+  readonly salt: number;
+  /** Number of windows in the file, with the one that is being written. */
+  readonly windows: number;
+  /** The pages `[from, to)`. */
+  readonly from: number;
+  readonly to: number;
+}
+
 /** What a `map_keys` job has seen of one partition. */
 export interface MappedPartition {
   mappedTo: number;
@@ -165,6 +177,7 @@ export type DiskJob =
   | MergeJob
   | PlanArchiveJob
   | KeyJob
+  | SpillJob
   | WriteArchiveJob
   | DeriveArchiveJob;
 

@@ -2,6 +2,7 @@
 
 import { assertNever } from "../lib/assert.ts";
 import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
+import { KeySpill } from "./compaction/key-spill.ts";
 import type { Files } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
 import { META_FILE } from "./format/metadata.ts";
@@ -85,6 +86,12 @@ export function runJob(files: Files, job: DiskJob): JobResult {
       return { plan: planArchive(files, job) };
     case "map_keys":
       return { mapped: mapKeys(files, job) };
+    case "spill_keys":
+      new KeySpill(job.map, job.salt).write(files, job);
+      return {};
+    case "merge_keys":
+      new KeySpill(job.map, job.salt).merge(files, job);
+      return {};
     case "sift_chunks":
       return { sifted: siftChunks(files, job) };
     case "write_archive":

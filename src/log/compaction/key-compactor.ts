@@ -75,8 +75,9 @@ export class KeyCompactor {
   #isRequested = false;
   #nowMs = 0;
   #lookMs = Number.NEGATIVE_INFINITY;
-  /** The number of windows of the last pass. */
-  #windows = 1;
+  #spareBytes = 0;
+  /** How often the last pass has sifted its files. */
+  #rounds = 1;
   /** Set if the last pass had to leave out held files, up to this index. No segment is sealed early until they are released. */
   #held: { readonly index: number; readonly isRequested: boolean } | undefined;
 
@@ -119,8 +120,9 @@ export class KeyCompactor {
     this.#progress = new Map();
   }
 
-  /** Tells the time. Must be called before `due`, and while a pass runs. */
-  tick(nowMs: number): void {
+  /** Tells the time, and the disk space that a pass may use. Must be called before `due`, and while a pass runs. */
+  tick(nowMs: number, spareBytes: number): void {
+    this.#spareBytes = spareBytes;
     this.#nowMs = nowMs;
   }
 
@@ -259,11 +261,13 @@ export class KeyCompactor {
       salt: randomSalt(),
       pieceBytes: tuning.keyPieceBytes,
       stretchesMax: tuning.rangesPerStepMax,
-      windows: this.#windows,
+      spillPieceBytes: tuning.reclaimPieceBytes,
+      spareBytes: () => this.#spareBytes,
+      rounds: this.#rounds,
     });
     yield* pass.steps();
     this.probe.passes += 1;
-    this.#windows = pass.windows;
+    this.#rounds = pass.rounds;
     const waitedMs = waited === undefined ? 0 : waited.toMs - waited.fromMs;
     this.#schedule.rest(this.#nowMs, this.#nowMs - startMs - waitedMs);
     if (epoch === this.epoch) this.#conclude(partitions, floorOf);
@@ -280,6 +284,7 @@ export class KeyCompactor {
       endOffset: rule.endOffset,
       aborted: AbortedRuns.boundsOf(rule.ranges?.aborted(floor, rule.endOffset) ?? []),
       skippedFrom: Infinity,
+      spilled: [],
       tombstonesFrom: Infinity,
       tombstonesTo: 0,
     };

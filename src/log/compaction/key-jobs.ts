@@ -53,7 +53,7 @@ export function mapKeys(files: Files, { source, chunks, order }: KeyJob): Mapped
 
 /** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
 export function siftChunks(files: Files, { source, chunks, order }: KeyJob): SiftedChunks {
-  const sieve = new Sieve(order);
+  const sieve = new Sieve(order, files);
   const walk = walkOf(files, source);
   const plan: number[] = [];
   let hole: PlannedChunk | undefined;

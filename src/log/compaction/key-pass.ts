@@ -1,17 +1,25 @@
-// One pass of compaction by key over the sealed files of a node. It fills the key map from the oldest records on. When the map
-// is full or all records are in it, the pass sifts every file up to that point, and then continues with an empty map: such a
-// round is a window. The pass is a generator of steps, which the reclaimer runs under its throttle.
+// One pass of compaction by key over the sealed files of a node. It fills the key map from the oldest records on: the records
+// whose keys fill it once are a window. Several windows go to a temporary file and are merged there, and then the pass sifts
+// each file once. Without disk space for that, it sifts all files up to each further window. The pass is a generator of steps,
+// which the reclaimer runs under its throttle.
 
 import { assert } from "../../lib/assert.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
-import type { ArchivePlan, DiskJob, JobResult, KeyJob, MappedPartition } from "../jobs.ts";
+import type {
+  ArchivePlan,
+  DiskJob,
+  JobResult,
+  KeyJob,
+  MappedPartition,
+  SpillJob,
+} from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { CHUNK, CHUNK_FIELDS, planBytes, sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
 import { shareOf } from "../reclaim/live-share.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { KeyMap } from "./key-map.ts";
-import type { PartitionOrder, SieveOrder } from "./sieve.ts";
+import type { PartitionOrder, SieveOrder } from "./sieve-order.ts";
 
 /** What a pass asks of the reclaimer. If a job or a rewrite fails, the pass is given up. */
 export type KeyStep =
@@ -25,6 +33,8 @@ export type KeyStep =
       readonly file: LiveSegment;
       readonly readBytes: number;
     }
+  /** A job on the temporary file, which the reclaimer removes after the pass. */
+  | { readonly kind: "spill"; readonly job: SpillJob; readonly writtenBytes: number }
   /** The pass continues when the manifest lists the new archive in place of the file. */
   | {
       readonly kind: "rewrite";
@@ -45,6 +55,7 @@ export interface PassPartition extends Omit<PartitionOrder, "mappedTo">, MappedP
   readonly endOffset: number;
   /** The first offset in a file that the pass had to leave out. */
   skippedFrom: number;
+  readonly spilled: PartitionOrder["spilled"][number][];
 }
 
 /** The inputs of a pass. */
@@ -63,45 +74,96 @@ export interface PassOptions {
   readonly map: SharedArrayBuffer;
   readonly salt: number;
   readonly pieceBytes: number;
-  /** The number of windows that the last pass needed. */
-  readonly windows: number;
+  /** Bytes that one job writes to the temporary file. */
+  readonly spillPieceBytes: number;
+  /** The free disk space; 0 while it is short. */
+  readonly spareBytes: () => number;
+  /** How often the last pass has sifted its files. */
+  readonly rounds: number;
 }
 
 /** One pass. Its findings are in `options.partitions`. */
 export class KeyPass {
-  windows = 0;
-  /** About how many bytes the last window has read to sift its files. */
+  /** How often it has sifted its files. */
+  rounds = 0;
+  /** About how many bytes the last round has read to sift its files. */
   scannedBytes = 0;
   /** Bytes of other partitions that the pass has copied. */
   copiedBytes = 0;
   readonly #options: PassOptions;
+  readonly #map: KeyMap;
+  #spill: SieveOrder["spill"];
 
   constructor(options: PassOptions) {
     this.#options = options;
+    this.#map = new KeyMap(options.map);
   }
 
   *steps(): KeySteps {
-    const { map, salt, lastIndex } = this.#options;
-    for (let isFull = true; isFull; ) {
-      new KeyMap(map).clear(salt);
-      this.windows += 1;
-      isFull = false;
-      let windowEnd = lastIndex;
-      for (const file of this.#files(lastIndex)) {
-        const floors = this.#unmapped(file);
-        if (floors.length === 0) continue;
-        isFull = yield* this.#map(file, floors);
-        yield { kind: "pause" };
-        if (!isFull) continue;
-        windowEnd = file.chain.index;
-        break;
+    const { lastIndex, salt } = this.#options;
+    let fullAt = yield* this.#fill();
+    if (fullAt !== undefined && this.#maySpill(0)) {
+      let windows = 1;
+      yield* this.#spillWindow(windows);
+      while (fullAt !== undefined && this.#maySpill(windows)) {
+        fullAt = yield* this.#fill();
+        yield* this.#spillWindow(++windows);
       }
-      this.scannedBytes = 0;
-      yield* this.#siftUpTo(windowEnd);
+      yield* this.#eachPage("merge_keys", windows);
+      const loaded = new Int32Array(new SharedArrayBuffer(4 * this.#map.pages));
+      this.#spill = { salt, loaded: loaded.fill(-1) };
+    }
+    yield* this.#siftUpTo(fullAt ?? lastIndex);
+    this.#spill = undefined;
+    while (fullAt !== undefined) {
+      fullAt = yield* this.#fill();
+      yield* this.#siftUpTo(fullAt ?? lastIndex);
+    }
+  }
+
+  /** Maps the next window. If the map is full before the end, returns the last log index of the file in which it was. */
+  *#fill(): KeySteps<number | undefined> {
+    const { salt, lastIndex } = this.#options;
+    this.#map.clear(salt);
+    for (const file of this.#files(lastIndex)) {
+      const floors = this.#unmapped(file);
+      if (floors.length === 0) continue;
+      const isFull = yield* this.#mapFile(file, floors);
+      yield { kind: "pause" };
+      if (isFull) return file.chain.index;
+    }
+    return undefined;
+  }
+
+  /** Whether the disk has room for more than so many windows. The file leaves at least as much free as it takes. */
+  #maySpill(windows: number): boolean {
+    const { map, spareBytes } = this.#options;
+    return spareBytes() >= (windows + 2) * map.byteLength;
+  }
+
+  /** Writes the map as the last of so many windows. */
+  *#spillWindow(windows: number): KeySteps {
+    for (const { spilled, mappedTo } of this.#options.partitions.values())
+      if (mappedTo !== spilled.at(-1)?.end) spilled.push({ window: windows - 1, end: mappedTo });
+    yield* this.#eachPage("spill_keys", windows);
+  }
+
+  *#eachPage(kind: SpillJob["kind"], windows: number): KeySteps {
+    const { map, salt, spillPieceBytes } = this.#options;
+    const { pages, pageBytes } = this.#map;
+    const bytes = kind === "merge_keys" ? windows * pageBytes : pageBytes;
+    const step = Math.ceil(spillPieceBytes / bytes);
+    for (let from = 0; from < pages; from += step) {
+      const to = Math.min(pages, from + step);
+      const job = { kind, map, salt, windows, from, to };
+      yield { kind: "spill", job, writtenBytes: (to - from) * bytes };
+      yield { kind: "pause" };
     }
   }
 
   *#siftUpTo(lastIndex: number): KeySteps {
+    this.rounds += 1;
+    this.scannedBytes = 0;
     let index = 0;
     for (let file = this.#after(0, lastIndex); file; file = this.#after(index, lastIndex)) {
       const isOfPass = this.#rangesOf(file).length > 0;
@@ -177,7 +239,7 @@ export class KeyPass {
   }
 
   /** Notes the keys of a file in the map. Returns true if the map is full. */
-  *#map(file: LiveSegment, floors: readonly number[]): KeySteps<boolean> {
+  *#mapFile(file: LiveSegment, floors: readonly number[]): KeySteps<boolean> {
     const { partitions, pieceBytes } = this.#options;
     const all = yield* this.#plan(file, floors);
     // Append times never decrease, so this leaves out only the end of a partition.
@@ -203,7 +265,7 @@ export class KeyPass {
 
   /** Finds out what remains of a file, and has it rewritten if that frees enough or a record must go. */
   *#sift(file: LiveSegment): KeySteps {
-    const { floorOf, mayRewrite, partitions, pieceBytes, windows } = this.#options;
+    const { floorOf, mayRewrite, partitions, pieceBytes, rounds } = this.#options;
     if (!mayRewrite(file)) {
       this.#skip(file);
       return;
@@ -229,10 +291,10 @@ export class KeyPass {
     }
     const own = { chunks: joined([...parts, hole]) };
     const others = shareOf(file, (key) => (partitions.has(key) ? Infinity : floorOf(key)));
-    // A segment that was sealed early still takes its whole size. Each window sees only its share of the replaced records.
+    // A segment that was sealed early still takes its whole size. Each round sees only its share of the replaced records.
     const freed =
       file.fileBytes - Math.max(SEGMENT_DATA_START, others.keptBytes) - planBytes([own]);
-    const isWorthIt = 2 * Math.max(windows, this.windows) * freed >= file.fileBytes;
+    const isWorthIt = 2 * Math.max(rounds, this.rounds) * freed >= file.fileBytes;
     if (!isForced && !isWorthIt) return;
     const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
     this.copiedBytes += others.keptBytes;
@@ -252,7 +314,7 @@ export class KeyPass {
       const partition = this.#options.partitions.get(key);
       if (partition !== undefined) partitions.set(key, partition);
     }
-    return { map: this.#options.map, partitions };
+    return { map: this.#options.map, spill: this.#spill, partitions };
   }
 }
 

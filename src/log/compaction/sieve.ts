@@ -3,28 +3,10 @@
 import { assert } from "../../lib/assert.ts";
 import { AbortedRuns } from "../../model/holes.ts";
 import { holeSize, putHole, RECORD_HOLE, RecordCursor } from "../../model/record.ts";
+import type { ReadableFiles } from "../disk.ts";
 import { KeyMap } from "./key-map.ts";
-
-/** What a pass does in one partition. */
-export interface PartitionOrder {
-  /** Records below this offset are in the key map, or were in an earlier window. */
-  readonly mappedTo: number;
-  /** Records that a tombstone below this offset has deleted must go, even if that frees little space. */
-  readonly cleanTo: number;
-  /** Tombstones below this offset go. */
-  readonly purgeTo: number;
-  /** The bounds of `AbortedRuns`. These records go, and replace nothing. */
-  readonly aborted: Float64Array;
-  /** Whether every replaced record must go. */
-  readonly isStrict: boolean;
-}
-
-/** The inputs of a sieve, as plain data for a disk job. */
-export interface SieveOrder {
-  readonly map: SharedArrayBuffer;
-  /** By partition key. Other partitions are left as they are. */
-  readonly partitions: ReadonlyMap<number, PartitionOrder>;
-}
+import { KeySpill } from "./key-spill.ts";
+import type { PartitionOrder, SieveOrder } from "./sieve-order.ts";
 
 /** Filters chunks. The same order and the same chunk always give the same result. */
 export class Sieve {
@@ -37,10 +19,21 @@ export class Sieve {
   readonly #map: KeyMap;
   readonly #partitions: SieveOrder["partitions"];
   readonly #cursor = new RecordCursor();
+  /** Makes a page of the map that of `#window`, which has the current record. */
+  readonly #bring: ((page: number) => void) | undefined;
+  #window = 0;
+  #windowEnd = 0;
 
-  constructor({ map, partitions }: SieveOrder) {
+  constructor({ map, partitions, spill }: SieveOrder, files: ReadableFiles) {
     this.#map = new KeyMap(map);
     this.#partitions = partitions;
+    if (spill === undefined) return;
+    const file = new KeySpill(map, spill.salt);
+    this.#bring = (page) => {
+      if (spill.loaded[page] === this.#window) return;
+      file.load(files, this.#window, page);
+      spill.loaded[page] = this.#window;
+    };
   }
 
   /**
@@ -65,6 +58,7 @@ export class Sieve {
     };
     const aborted = new AbortedRuns(order.aborted);
     this.hasRecords = false;
+    this.#windowEnd = 0;
     while (cursor.position < records.length) {
       const start = cursor.position;
       if (records[start] === RECORD_HOLE) {
@@ -102,7 +96,12 @@ export class Sieve {
       return true;
     }
     if (offset >= order.mappedTo) return false;
-    this.#map.find(key, bytes.subarray(keyStart, keyEnd));
+    if (offset >= this.#windowEnd) {
+      const own = order.spilled.find(({ end }) => offset < end);
+      this.#window = own?.window ?? 0;
+      this.#windowEnd = own?.end ?? Infinity;
+    }
+    this.#map.find(key, bytes.subarray(keyStart, keyEnd), this.#bring);
     if (this.#map.lastOffset <= offset) return false;
     this.isForced ||= order.isStrict || this.#map.isFlagged;
     return true;

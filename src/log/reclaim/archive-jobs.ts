@@ -199,7 +199,7 @@ export function writeArchive(files: Files, job: WriteArchiveJob): void {
   const view = viewOf(piece);
   const header = newEntryHeader();
   const walks = job.sources.map((source) => walkOf(files, source));
-  const sieve = job.order && new Sieve(job.order);
+  const sieve = job.order && new Sieve(job.order, files);
   let at = 0;
   for (let i = 0; i < job.chunks.length; i += stride) {
     const chunk = chunkAt(job.chunks, i + 1);

@@ -6,6 +6,7 @@
 import { assert } from "../../lib/assert.ts";
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
+import { SPILL_FILE } from "../compaction/key-spill.ts";
 import type { FileError, Files } from "../disk.ts";
 import { keptBytes } from "../format/archive.ts";
 import { writeFailed } from "../format/damage.ts";
@@ -90,6 +91,8 @@ export class Reclaimer {
   readonly #shares: LiveShares;
   #run: Run | undefined;
   #pass: Pass | undefined;
+  /** Whether a pass has begun its temporary file, which is not removed yet. */
+  #hasSpill = false;
   /** Number of disk operations in progress: a compaction step, or the replacement of a repaired file. */
   #busy = 0;
   #isHurried = false;
@@ -135,8 +138,12 @@ export class Reclaimer {
     // Cap the unused I/O budget, so that an idle period does not cause a long burst.
     this.#allowance = Math.min(this.#allowance + earned, Math.max(reclaimPieceBytes, rate / 4));
     this.#lastMs = view.nowMs;
-    this.#options.keys.tick(view.nowMs);
+    this.#options.keys.tick(view.nowMs, view.isShort ? 0 : view.freeBytes);
     if (this.#busy > 0) return;
+    if (this.#hasSpill && this.#pass === undefined) {
+      this.#hasSpill = false;
+      this.#options.host.run({ kind: "remove_files", names: [SPILL_FILE] }, () => undefined);
+    }
     if (this.#run !== undefined || this.#pass?.isHolding === true) {
       this.#continue();
       return;
@@ -190,12 +197,13 @@ export class Reclaimer {
     pass.result = undefined;
     if (done === true) this.#pass = undefined;
     else if (step.kind === "pause" || step.kind === "wait") pass.isHolding = false;
-    else if (!segments.has(step.file)) this.#giveUp();
+    else if (step.kind !== "spill" && !segments.has(step.file)) this.#giveUp();
     else if (step.kind === "rewrite") {
       if (view.freeBytes < planBytes([step.plan]) + tuning.reclaimPieceBytes) this.#giveUp();
       else this.#begin([step.file], step);
     } else {
-      this.#allowance -= step.readBytes * READ_COST;
+      this.#allowance -= step.kind === "job" ? step.readBytes * READ_COST : step.writtenBytes;
+      this.#hasSpill ||= step.kind === "spill";
       this.#busy += 1;
       host.run(step.job, (error, result) => {
         this.#busy -= 1;
@@ -203,7 +211,8 @@ export class Reclaimer {
         if (error === undefined) return this.#continue();
         if (!SURVIVED.includes(error.kind)) throw writeFailed("Cannot compact records", error);
         this.#giveUp();
-        if (error.kind === "damaged" && segments.has(step.file)) onDamage(step.file, error.message);
+        if (error.kind === "damaged" && step.kind === "job" && segments.has(step.file))
+          onDamage(step.file, error.message);
       });
     }
   }

@@ -3,6 +3,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
 import { succeed } from "../../../src/lib/result.ts";
+import { SPILL_FILE } from "../../../src/log/compaction/key-spill.ts";
+import { FileError } from "../../../src/log/disk.ts";
 import { planArchive, sourceOf } from "../../../src/log/reclaim/archive-jobs.ts";
 import { stretchesOf } from "../../../src/log/reclaim/stretches.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -141,3 +143,71 @@ test.each([1, 2, 3, 4, 5, 6])(
       }
   },
 );
+
+/** A node whose key map has four pages for 768 keys, with a table in which each key was written twice, in random order. */
+function writtenTwice(keys: number) {
+  const limits = { segmentBytes: 1 << 17, slabBytes: 1 << 17, tailBytes: 1 << 18 };
+  const node = SimNode.ready(simDisk(), { limits: { ...limits, keyMapBytes: 24 * 1024 } });
+  const table = node.topic("table");
+  const random = new Prng(keys);
+  const records = ["old", "new"].flatMap((age) =>
+    Array.from({ length: keys }, (_, key) => ({ key, rank: random.below(1e9) }))
+      .sort((one, other) => one.rank - other.rank)
+      .map(({ key }) => ({ key: `${key}`, value: `${age} ${key}` })),
+  );
+  for (const { key, value } of records) node.produce(table, value, { key });
+  node.rest();
+  const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
+  node.good(node.broker.configureTopics([{ name: "table", changesOf }]));
+  return { node, table, newest: records.slice(keys).map(({ value }) => value) };
+}
+
+test("ten times the keys cost about ten times the bytes, also beyond the key map", () => {
+  const [few = 0, many = 0] = [1500, 15_000].map((keys) => {
+    const { node, table, newest } = writtenTwice(keys);
+    const { read, written } = costOf(node, () => compactAll(node));
+    expect(node.texts(table)).toEqual(newest);
+    expect(node.replica.log.keys.mapBytes).toBeLessThan(25_000);
+    expect(node.disk.files.list()).not.toContain(SPILL_FILE);
+    return read + written;
+  });
+  expect(many).toBeLessThan(15 * few);
+});
+
+test.each([
+  [
+    "has no room",
+    (_: Uint8Array) => {
+      throw new FileError("no_space", "The disk is full");
+    },
+  ],
+  ["changes a bit", (bytes: Uint8Array) => bytes.with(100, (bytes[100] ?? 0) ^ 1)],
+])("a pass whose temporary file %s removes nothing, and the next one does its work", (_, fault) => {
+  const { node, table, newest } = writtenTwice(1500);
+  const { files } = node.disk;
+  const write = files.write.bind(files);
+  {
+    using writes = spyOn(files, "write").mockImplementation((name, at, bytes) =>
+      write(name, at, name === SPILL_FILE ? fault(bytes) : bytes),
+    );
+    node.broker.compact();
+    node.until(() => writes.mock.calls.some(([name]) => name === SPILL_FILE));
+    runFor(node, 1000);
+    expect(node.replica.log.keys.probe.records).toBe(0);
+    expect(files.list()).not.toContain(SPILL_FILE);
+  }
+  compactAll(node);
+  expect(node.texts(table)).toEqual(newest);
+});
+
+test("a pass whose temporary file has room for only some windows still removes every replaced record", () => {
+  const { node, table, newest } = writtenTwice(1500);
+  const { keys } = node.replica.log;
+  const tick = keys.tick.bind(keys);
+  using creations = spyOn(node.disk.files, "create");
+  // The space ends after the second window.
+  using _ = spyOn(keys, "tick").mockImplementation((nowMs) => tick(nowMs, 3.5 * 24 * 1024));
+  compactAll(node);
+  expect(creations).toHaveBeenCalledWith(SPILL_FILE);
+  expect(node.texts(table)).toEqual(newest);
+});

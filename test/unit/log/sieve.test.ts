@@ -3,8 +3,10 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { KeyMap } from "../../../src/log/compaction/key-map.ts";
-import { type PartitionOrder, Sieve } from "../../../src/log/compaction/sieve.ts";
+import { Sieve } from "../../../src/log/compaction/sieve.ts";
+import type { PartitionOrder } from "../../../src/log/compaction/sieve-order.ts";
 import { holeSize, putHole, putRecord, RecordCursor, traitsOf } from "../../../src/model/record.ts";
+import { simDisk } from "../../support/sim/node.ts";
 
 const PARTITION = 259;
 
@@ -59,7 +61,14 @@ const cases = fc
       .map((pick) => items[pick % (items.length + 1)]?.offset ?? offset)
       .sort((one, other) => one - other);
     const chunk = { key: PARTITION, baseOffset, count: offset - baseOffset, lead };
-    const order = { purgeTo, cleanTo, mappedTo, isStrict, aborted: new Float64Array(0) };
+    const order = {
+      purgeTo,
+      cleanTo,
+      mappedTo,
+      isStrict,
+      aborted: new Float64Array(0),
+      spilled: [],
+    };
     return { chunk, records: into.subarray(0, end), items, order };
   });
 
@@ -75,7 +84,7 @@ function sieveOf(items: readonly Item[], order: PartitionOrder): Sieve {
     map.find(PARTITION, Buffer.from(key));
     if (offset < order.mappedTo) map.note(offset, isNull && offset < order.cleanTo);
   }
-  return new Sieve({ map: memory, partitions: new Map([[PARTITION, order]]) });
+  return new Sieve({ map: memory, partitions: new Map([[PARTITION, order]]) }, simDisk().files);
 }
 
 const isPurged = (item: Item, { purgeTo }: PartitionOrder): boolean =>

@@ -422,8 +422,8 @@ export class Broker {
     return this.createTopics([request]).then(onlyOutcome);
   }
 
-  createTopics(requests: readonly TopicRequest[], isDryRun = false) {
-    return this.#topicChanges.create(requests, isDryRun);
+  createTopics(...request: Parameters<TopicChanges["create"]>) {
+    return this.#topicChanges.create(...request);
   }
 
   configureTopics(requests: readonly SettingsRequest[], isDryRun = false) {

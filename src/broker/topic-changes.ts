@@ -67,6 +67,12 @@ const tooEarly = (act: string) =>
     ),
   );
 
+/** What a dry run would have added. A run counts on in it, so that the next one finds the limits as if it were done. */
+interface Added {
+  topics: number;
+  partitions: number;
+}
+
 /** Decides the requests that create topics or change their partitions and settings. */
 export class TopicChanges {
   readonly #replica: Replica;
@@ -104,8 +110,12 @@ export class TopicChanges {
    * Creates topics. An existing topic gets more partitions if the request asks for more. Its other settings stay as they are,
    * and the outcome names those that differ from the request. @param isDryRun Only tells what would happen.
    */
-  create(requests: readonly TopicRequest[], isDryRun = false): Outcomes<CreatedTopic> {
-    return this.#submit(requests, isDryRun, (request, topicId) => {
+  create(
+    requests: readonly TopicRequest[],
+    isDryRun = false,
+    assumed: Added = { topics: 0, partitions: 0 },
+  ): Outcomes<CreatedTopic> {
+    return this.#submit(requests, isDryRun ? assumed : undefined, (request, topicId) => {
       const known = this.#replica.state.byName(request.name);
       const partitions =
         request.partitions ?? known?.partitions ?? request.defaults?.partitions ?? 0;
@@ -120,27 +130,32 @@ export class TopicChanges {
 
   /** Changes settings of topics. The partitioner stays as it is. @param isDryRun Only tells what would happen. */
   configure(requests: readonly SettingsRequest[], isDryRun = false): Outcomes<undefined> {
-    return this.#submit(requests, isDryRun, ({ name, changesOf }) => {
-      const topic = this.#replica.state.byName(name);
-      if (topic === undefined) return fail(noSuchTopic(name));
-      const changes = changesOf(topic);
-      if (!changes.ok) return changes;
-      const { partitioner } = topic.settings;
-      const commands = this.#commandsFor(topic, partitioner, topic.rule, changes.value);
-      return commands.ok ? succeed({ outcome: undefined, commands: commands.value }) : commands;
-    });
+    return this.#submit(
+      requests,
+      isDryRun ? { topics: 0, partitions: 0 } : undefined,
+      ({ name, changesOf }) => {
+        const topic = this.#replica.state.byName(name);
+        if (topic === undefined) return fail(noSuchTopic(name));
+        const changes = changesOf(topic);
+        if (!changes.ok) return changes;
+        const { partitioner } = topic.settings;
+        const commands = this.#commandsFor(topic, partitioner, topic.rule, changes.value);
+        return commands.ok ? succeed({ outcome: undefined, commands: commands.value }) : commands;
+      },
+    );
   }
 
   /** Decides each name once: the commands of a request are not applied before all are decided. */
   #submit<Request extends { readonly name: string }, T>(
     requests: readonly Request[],
-    isDryRun: boolean,
+    dryRun: Added | undefined,
     decide: (request: Request, newTopicId: number) => Decided<T>,
   ): Outcomes<T> {
     return this.#controls.submit(() => {
       const { state, gate } = this.#replica;
       const commands: ControlCommand[] = [];
-      const added = { topics: 0, partitions: 0, bytes: 0 };
+      const added = dryRun ?? { topics: 0, partitions: 0 };
+      let addedBytes = 0;
       const take = (request: Request): Result<T, Refusal> => {
         const decided = decide(request, state.topicIdMax + added.topics + 1);
         if (!decided.ok) return decided;
@@ -153,13 +168,13 @@ export class TopicChanges {
           !this.#partitions.fits(owner, added.partitions + partitionsAdded)
         )
           return fail(this.#tooMany(this.#partitions, owner));
-        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), added.bytes);
+        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), addedBytes);
         if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
           return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
         commands.push(...decided.value.commands);
         added.topics += topicsAdded;
         added.partitions += partitionsAdded;
-        added.bytes = bytes;
+        addedBytes = bytes;
         return succeed(outcome);
       };
       const byName = new Map<string, Result<T, Refusal>>();
@@ -170,7 +185,9 @@ export class TopicChanges {
           return outcome;
         }),
       );
-      return isDryRun || commands.length === 0 ? { answer } : { commands, outcome: () => answer };
+      return dryRun !== undefined || commands.length === 0
+        ? { answer }
+        : { commands, outcome: () => answer };
     });
   }
 

@@ -10,6 +10,7 @@ import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
 import { confirmLead, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
+import { Pace } from "./steps.ts";
 import {
   int8,
   int16,
@@ -146,10 +147,12 @@ export const LIST_OFFSETS = api({
   handle: async (request, call) => {
     const isLeading = await confirmLead(call);
     const topics = [];
+    const pace = new Pace();
     const bucket = { isDown: false };
     for (const { name, partitions: asked } of request.topics) {
       const partitions = [];
       for (const one of asked) {
+        if (pace.isOver()) await pace.rest();
         const found: Found = isLeading
           ? await find(call, bucket, name, one, request.isolation)
           : { error: CODE.notLeader };

@@ -43,3 +43,7 @@ export const SAY_INTERVAL_MS = 10_000;
 export const EAGER_WAITERS_MAX = 256;
 /** When waiting input exceeds its memory, connections are closed until this share of it is used. */
 export const PARKED_SHARE_LEFT = 0.9;
+/** Milliseconds after which a request with a long list lets others go first. */
+export const STEP_MS = 5;
+/** Most topics that one step of a request creates or changes. Each step has a log entry of its own. */
+export const STEP_TOPICS = 1000;

@@ -4,6 +4,7 @@
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { catchUp } from "../locate.ts";
+import { Pace } from "../steps.ts";
 import { topicWith } from "../topics.ts";
 import {
   bool,
@@ -82,12 +83,9 @@ export const ALTER_PARTITION_REASSIGNMENTS = api({
     await catchUp(call);
     return {
       mayResize,
-      topics: topics.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map(({ index, replicas }) => ({
-          index,
-          ...(refusalOf(call, name, index) ?? (replicas === null ? NOT_RUNNING : NOT_MOVABLE)),
-        })),
+      topics: await new Pace().mapPartitions(topics, (name, { index, replicas }) => ({
+        index,
+        ...(refusalOf(call, name, index) ?? (replicas === null ? NOT_RUNNING : NOT_MOVABLE)),
       })),
     };
   },
@@ -108,12 +106,9 @@ export const ELECT_LEADERS = api({
   handle: async ({ topics }, call) => {
     const verdict = (await catchUp(call)) ? NOT_NEEDED : { error: CODE.leaderNotAvailable };
     return {
-      topics: topics?.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map((index) => ({
-          index,
-          ...(refusalOf(call, name, index) ?? verdict),
-        })),
+      topics: await new Pace().mapPartitions(topics ?? [], (name, index) => ({
+        index,
+        ...(refusalOf(call, name, index) ?? verdict),
       })),
     };
   },

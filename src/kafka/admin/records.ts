@@ -5,6 +5,7 @@ import { HeldTopic } from "../../serving/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { catchUp } from "../locate.ts";
+import { Pace } from "../steps.ts";
 import { isListed, topicWith } from "../topics.ts";
 import {
   bool,
@@ -73,9 +74,11 @@ export const DELETE_RECORDS = api({
     // After a timeout, the other partitions would each wait as long.
     let givenUp: number | undefined = (await catchUp(call)) ? undefined : CODE.notLeader;
     const replies = [];
+    const pace = new Pace();
     for (const { name, partitions: wanted } of topics) {
       const partitions = [];
       for (const { index, offset } of wanted) {
+        if (pace.isOver()) await pace.rest();
         if (call.signal.aborted) break;
         const error = mayUse(call, "full", name) ? givenUp : CODE.topicAuthorizationFailed;
         const outcome =

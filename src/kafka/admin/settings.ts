@@ -8,6 +8,7 @@ import { type SettingChanges, TOPIC_SETTINGS } from "../../topics/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { catchUp } from "../locate.ts";
+import { Pace } from "../steps.ts";
 import { isListed, listedTopic } from "../topics.ts";
 import {
   bool,
@@ -83,7 +84,7 @@ export const DESCRIBE_CONFIGS = api({
     const isCurrent = await catchUp(call);
     const message = `One request describes at most ${DESCRIBED_MAX} resources`;
     return {
-      resources: resources.map(({ type, name, only }, i) => {
+      resources: await new Pace().map(resources, ({ type, name, only }, i) => {
         if (i >= DESCRIBED_MAX) return { type, name, error: CODE.policyViolation, message };
         const all = describe(call, type, name, isCurrent);
         if (!Array.isArray(all)) return { type, name, ...all };
@@ -115,7 +116,7 @@ export function changesOf(settings: readonly Given[]): SettingChanges | undefine
   return changes.size === settings.length ? changes : undefined;
 }
 
-/** Changes the settings of the topics of a request, all in one log entry. */
+/** Changes the settings of the topics of a request. */
 async function alter<Setting extends Given>(
   call: Call,
   resources: readonly {
@@ -131,21 +132,32 @@ async function alter<Setting extends Given>(
     call,
     topics.map(({ name }) => name),
   );
-  const items = resources.map(({ type, name, settings }): SettingsRequest | Verdict => {
+  const prepare = ({
+    type,
+    name,
+    settings,
+  }: (typeof resources)[number]): SettingsRequest | Verdict => {
     if (type !== RESOURCE.topic)
       return { error: CODE.invalidRequest, message: "Only the settings of topics can be changed" };
     const topic = call.broker.topic(name);
     const verdict = check(name) ?? (topic !== undefined && !isListed(topic) ? UNKNOWN : undefined);
     if (verdict !== undefined) return verdict;
     return changesOf(settings) === undefined ? REPEATED : { name, changesOf: changer(settings) };
-  });
+  };
   const verdicts = await submitAll(
     call,
-    items,
+    resources,
+    prepare,
     (requests: readonly SettingsRequest[]) => call.broker.configureTopics(requests, isDryRun),
     CODE.invalidConfig,
   );
-  return { resources: resources.map(({ type, name }, i) => ({ type, name, ...verdicts[i] })) };
+  return {
+    resources: await new Pace().map(resources, ({ type, name }, i) => ({
+      type,
+      name,
+      ...verdicts[i],
+    })),
+  };
 }
 
 const ALTERED = struct({

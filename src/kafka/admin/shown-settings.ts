@@ -29,6 +29,10 @@ const WITHOUT_DEFAULT = /^log\.(?:roll|roll\.jitter|retention|flush\.interval)\.
 const SAME_NAME = /^(?:compression|errors|follower|leader|max|min|remote|unclean)\./;
 const nodeNameOf = (name: string): string =>
   NODE_NAMES.get(name) ?? (SAME_NAME.test(name) ? name : `log.${name}`);
+const SETTINGS = Array.from(TOPIC_SETTINGS, ([name, { type, fallback }]) => {
+  const nodeName = nodeNameOf(name);
+  return { name, type, fallback, nodeName, hasDefault: !WITHOUT_DEFAULT.test(nodeName) };
+});
 
 interface Value {
   readonly name: string;
@@ -55,9 +59,8 @@ export const shownSettings = (call: Call, topicId: number): Shown[] =>
 export function shownWith({ broker, serving }: Call, own: NamedSettings): Shown[] {
   const common = namedRule(broker.retention(RETENTION_ALL_TOPICS));
   const { messageBytesMax } = serving.config;
-  return Array.from(TOPIC_SETTINGS, ([name, { type, fallback }]) => {
+  return SETTINGS.map(({ name, type, fallback, nodeName, hasDefault }) => {
     const isSize = name === MESSAGE_BYTES;
-    const nodeName = nodeNameOf(name);
     const otherwise = isSize ? `${messageBytesMax}` : fallback;
     const synonyms: Value[] = [{ name: nodeName, value: otherwise, source: SOURCE.fallback }];
     const [forAll, given] = [common[name], own[name]];
@@ -65,7 +68,7 @@ export function shownWith({ broker, serving }: Call, own: NamedSettings): Shown[
       synonyms.unshift({ name: nodeName, value: forAll, source: SOURCE.cluster });
     if (given !== undefined) synonyms.unshift({ name, value: given, source: SOURCE.topic });
     const { value, source } = synonyms[0] as Value;
-    if (WITHOUT_DEFAULT.test(nodeName)) synonyms.pop();
+    if (!hasDefault) synonyms.pop();
     const isCapped = isSize && Number(value) > messageBytesMax;
     return { name, value: isCapped ? otherwise : value, source, type: TYPE[type], synonyms };
   });

@@ -7,6 +7,7 @@ import { isKafkasOwn, type TopicRequest } from "../../topics/mod.ts";
 import type { Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { confirmLead } from "../locate.ts";
+import { Pace } from "../steps.ts";
 import { isListed, listedTopic, topicFinder, topicIdOf } from "../topics.ts";
 import type { ValueOf } from "../wire/fields.ts";
 import {
@@ -87,7 +88,14 @@ function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest 
   };
 }
 
-/** Creates topics, all in one log entry. */
+/** Returns the function that submits the steps of one request. The steps of a dry run count towards the limits together. */
+function creator(call: Call, isDryRun: boolean) {
+  const assumed = { topics: 0, partitions: 0 };
+  return (requests: readonly TopicRequest[]) =>
+    call.broker.createTopics(requests, isDryRun, assumed);
+}
+
+/** Creates topics. */
 export const CREATE_TOPICS = atLeader({
   name: "CreateTopics",
   key: 19,
@@ -125,15 +133,16 @@ export const CREATE_TOPICS = atLeader({
     );
     const verdicts = await submitAll(
       call,
-      topics.map((topic) => check(topic.name) ?? requestFor(call, topic)),
-      (requests: readonly TopicRequest[]) => call.broker.createTopics(requests, isDryRun),
+      topics,
+      (topic) => check(topic.name) ?? requestFor(call, topic),
+      creator(call, isDryRun),
       CODE.invalidConfig,
       timeoutMs,
     );
     const { broker, version } = call;
     const nodes = broker.kafkaBrokers().brokers.length;
     return {
-      topics: topics.map((topic, i) => {
+      topics: await new Pace().map(topics, (topic, i) => {
         const { name } = topic;
         const { outcome, ...verdict } = verdicts[i] ?? (DONE as (typeof verdicts)[number]);
         if (outcome === undefined || version < 5) return { name, ...verdict };
@@ -152,7 +161,7 @@ export const CREATE_TOPICS = atLeader({
   },
 });
 
-/** Adds partitions to topics, all in one log entry. */
+/** Adds partitions to topics. */
 export const CREATE_PARTITIONS = atLeader({
   name: "CreatePartitions",
   key: 37,
@@ -184,12 +193,13 @@ export const CREATE_PARTITIONS = atLeader({
     };
     const verdicts = await submitAll(
       call,
-      topics.map(({ name, partitions }) => check(name) ?? growth(name, partitions)),
-      (requests: readonly TopicRequest[]) => call.broker.createTopics(requests, isDryRun),
+      topics,
+      ({ name, partitions }) => check(name) ?? growth(name, partitions),
+      creator(call, isDryRun),
       CODE.invalidPartitions,
       timeoutMs,
     );
-    return { topics: topics.map(({ name }, i) => ({ name, ...verdicts[i] })) };
+    return { topics: await new Pace().map(topics, ({ name }, i) => ({ name, ...verdicts[i] })) };
   },
 });
 
@@ -246,13 +256,14 @@ export const DELETE_TOPICS = atLeader({
       const name = withId(id)?.name;
       return name !== undefined && call.grant.covers(name) ? name : null;
     };
+    const pace = new Pace();
     const wanted = [
       ...names.map((name) => ({ name, id: undefined, byId: undefined })),
-      ...topics.map(({ name, id }) => ({
+      ...(await pace.map(topics, ({ name, id }) => ({
         name: name ?? nameOf(id),
         id,
         byId: name === null ? withId(id) : undefined,
-      })),
+      }))),
     ];
     const check = changeCheck(
       call,
@@ -262,6 +273,7 @@ export const DELETE_TOPICS = atLeader({
     // After a timeout, the other topics would each wait as long.
     let givenUp: Verdict | undefined = isCurrent ? undefined : { error: CODE.notController };
     for (const { name, id, byId } of wanted) {
+      if (pace.isOver()) await pace.rest();
       if (call.signal.aborted) break;
       // The two could name different topics: the id may be that of a deleted topic with this name.
       const hasBoth = byId === undefined && name !== null && id?.some((byte) => byte !== 0);

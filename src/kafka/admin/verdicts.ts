@@ -1,10 +1,12 @@
 // What the admin requests share: the error of each item, the checks before a change, and changes of many topics at once.
 
-import type { Result } from "../../lib/result.ts";
+import { type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { isName, NAME_RULE } from "../../topics/mod.ts";
 import { type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
+import { Pace } from "../steps.ts";
+import { STEP_TOPICS } from "../tuning.ts";
 
 /** The error of one item of a request, as the reply shows it. */
 export interface Verdict {
@@ -52,24 +54,41 @@ export function changeCheck(
 }
 
 /**
- * Submits together those items that have no verdict yet. Resolves to the verdict of every item, in order.
+ * Submits those items that get no verdict from `prepare`, `STEP_TOPICS` at a time. Resolves to the verdict of every item, in order.
  * @param invalid The error for an invalid parameter.
  * @param timeoutMs The request's own timeout, if it has one.
  */
-export async function submitAll<Request extends { readonly name: string }, T>(
+export async function submitAll<Item, Request extends { readonly name: string }, T>(
   call: Call,
-  items: readonly (Request | Verdict)[],
+  items: readonly Item[],
+  prepare: (item: Item) => Request | Verdict,
   submit: (requests: readonly Request[]) => Promise<Result<readonly Result<T, Refusal>[], Refusal>>,
   invalid: number,
   timeoutMs = 0,
 ): Promise<readonly (Verdict & { readonly outcome?: T })[]> {
-  const requests = items.filter((item): item is Request => !("error" in item));
-  if (requests.length === 0) return items as readonly Verdict[];
-  const all = await call.serving.deadlines.bound(submit(requests), commitMs(call, timeoutMs));
-  let next = 0;
-  return items.map((item) => {
-    if ("error" in item) return item;
-    const one = all.ok ? (all.value[next++] as Result<T, Refusal>) : all;
-    return one.ok ? { ...DONE, outcome: one.value } : verdictOf(one.error, invalid);
-  });
+  const verdicts: (Verdict & { readonly outcome?: T })[] = [];
+  const pace = new Pace();
+  // After a timeout, the other steps would each wait as long.
+  let givenUp: Result<never, Refusal> | undefined;
+  for (let from = 0; from < items.length; from += STEP_TOPICS) {
+    if (from > 0) await pace.rest();
+    const step = items.slice(from, from + STEP_TOPICS).map(prepare);
+    const requests = step.filter((item): item is Request => !("error" in item));
+    const all =
+      requests.length === 0
+        ? succeed([])
+        : (givenUp ??
+          (await call.serving.deadlines.bound(submit(requests), commitMs(call, timeoutMs))));
+    if (!all.ok) givenUp = all;
+    let next = 0;
+    for (const item of step) {
+      if ("error" in item) {
+        verdicts.push(item);
+        continue;
+      }
+      const one = all.ok ? (all.value[next++] as Result<T, Refusal>) : all;
+      verdicts.push(one.ok ? { ...DONE, outcome: one.value } : verdictOf(one.error, invalid));
+    }
+  }
+  return verdicts;
 }

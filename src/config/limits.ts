@@ -28,9 +28,9 @@ export const NDJSON_RECORDS_MAX = 100_000;
 export const CONSUME_RECORDS_MAX = 1000;
 /** Number of records of one consume reply when the request sets no limit. */
 export const CONSUME_RECORDS_DEFAULT = 100;
-/** Maximum bytes of values in one consume reply: without this limit, 1000 records of 1 MiB would be 1.3 GiB of base64. */
+/** Maximum bytes of keys, headers and values in one consume reply: without this limit, 1000 records of 1 MiB would be 1.3 GiB of base64. */
 export const CONSUME_BYTES_MAX = 16_777_216;
-/** Bytes of values in one consume reply when the request sets no limit. */
+/** Bytes of records in one consume reply when the request sets no limit. */
 export const CONSUME_BYTES_DEFAULT = 4_194_304;
 /** The longest wait in milliseconds that a request may ask for in a long poll. */
 export const WAIT_MS_MAX = 60_000;

@@ -2,17 +2,10 @@
 // in JSON: `headers`, an object of texts, and `header_list`, which loses nothing.
 
 import { isUtf8 } from "node:buffer";
-import { decodeText, encodeText } from "../lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../lib/bytes.ts";
+import { type PackedHeaders, type PackedRecord, packedHeadersOf } from "./packed-headers.ts";
 import type { PlainRecord } from "./produce.ts";
-import {
-  decodeHeaders,
-  eachHeader,
-  putVarint,
-  RECORD_HAS_NULL_HEADERS,
-  type RecordCursor,
-  traitsOf,
-  varintSize,
-} from "./record.ts";
+import { eachHeader, putVarint, type RecordCursor, traitsOf, varintSize } from "./record.ts";
 
 /** One header of a record. */
 export interface Header {
@@ -22,14 +15,8 @@ export interface Header {
 }
 
 /** A copy of a stored record, with headers that can be read and changed. */
-export interface CopiedRecord {
-  readonly key: Uint8Array | undefined;
+export interface CopiedRecord extends Omit<PackedRecord, "headers"> {
   readonly headers: readonly Header[];
-  /** Empty if `isNull`. */
-  readonly value: Uint8Array;
-  readonly isNull: boolean;
-  /** -1: none. */
-  readonly eventTimeMs: number;
 }
 
 /** One item of `header_list`. A name that is not UTF-8 comes as `name_b64`. */
@@ -88,22 +75,136 @@ export function plainOf({ key, headers, value, isNull, eventTimeMs }: CopiedReco
 export const headerBytes = (headers: readonly Header[]): number =>
   headers.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0), 0);
 
+/** Most headers of a record that a client writes. Stored records can have more. */
+export const RECORD_HEADERS_MAX = 10_000;
+
+/** The message for a record with so many headers, which are too many. */
+export const tooManyHeaders = (count: number): string =>
+  `Record has ${count} headers: the limit is ${RECORD_HEADERS_MAX}`;
+
+/** What a header counts towards the limit of a reply besides its bytes. An empty one has 2 bytes in the log and 29 in JSON. */
+const HEADER_REPLY_BYTES = 64;
+
+/** What the headers of the record at the cursor count towards the limit of a reply in JSON. */
+export function headerReplyBytesOf({
+  bytes,
+  headersStart,
+  headersEnd,
+  flags,
+}: RecordCursor): number {
+  let sum = 0;
+  eachHeader(bytes, headersStart, headersEnd, flags, (nameStart, nameEnd, start, end) => {
+    sum += HEADER_REPLY_BYTES + nameEnd - nameStart + (start < 0 ? 0 : end - start);
+  });
+  return sum;
+}
+
+/** What the record at the cursor counts towards the limit of a reply in JSON: its key, headers and value. */
+export function replyBytesOf(cursor: RecordCursor): number {
+  const bytes = cursor.valueEnd - cursor.valueStart + cursor.keyEnd - cursor.keyStart;
+  return cursor.headersStart < 0 ? bytes : bytes + headerReplyBytesOf(cursor);
+}
+
+/** Converts ranges of a record's headers. Those in ASCII are cut from one string, which is ten times as fast as a decoder. */
+class HeaderTexts {
+  /** Whether all ranges so far were UTF-8. */
+  isExact = true;
+  readonly #headers: PackedHeaders;
+  readonly #latin1: string;
+
+  constructor(cursor: RecordCursor) {
+    this.#headers = packedHeadersOf(cursor);
+    this.#latin1 = decodeLatin1(this.#headers.bytes);
+  }
+
+  each(visit: Parameters<typeof eachHeader>[4]): void {
+    const { bytes, flags } = this.#headers;
+    eachHeader(bytes, 0, bytes.length, flags, visit);
+  }
+
+  /** Bytes that are not UTF-8 are replaced, and null becomes empty. */
+  text(start: number, end: number): string {
+    if (start < 0) return "";
+    if (this.#isAscii(start, end)) return this.#latin1.slice(start, end);
+    const text = decoder.decode(this.#headers.bytes.subarray(start, end));
+    this.isExact &&= !text.includes("\ufffd") || this.isUtf8(start, end);
+    return text;
+  }
+
+  isUtf8(start: number, end: number): boolean {
+    return this.#isAscii(start, end) || isUtf8(this.#headers.bytes.subarray(start, end));
+  }
+
+  base64(start: number, end: number): string {
+    return start === end ? "" : btoa(this.#latin1.slice(start, end));
+  }
+
+  #isAscii(start: number, end: number): boolean {
+    const { bytes } = this.#headers;
+    for (let at = start; at < end; at++) if ((bytes[at] as number) >= 128) return false;
+    return true;
+  }
+}
+
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Whether the value of a header of the record at the cursor, as a text, passes a test. */
+export function someHeaderValue(cursor: RecordCursor, test: (value: string) => boolean): boolean {
+  const texts = new HeaderTexts(cursor);
+  let isFound = false;
+  texts.each((_from, _to, start, end) => {
+    isFound = test(texts.text(start, end));
+    return isFound;
+  });
+  return isFound;
+}
+
+/** The headers as an object of texts, and whether it has lost nothing. */
+function objectOf(texts: HeaderTexts): {
+  readonly headers: HeaderMembers["headers"];
+  readonly isExact: boolean;
+} {
+  const values = new Map<string, string>();
+  let count = 0;
+  let hasNull = false;
+  texts.each((nameStart, nameEnd, start, end) => {
+    values.set(texts.text(nameStart, nameEnd), texts.text(start, end));
+    hasNull ||= start < 0;
+    count += 1;
+  });
+  const headers = Object.fromEntries(values);
+  // An object has each name once, and puts names that are numbers first.
+  const names = values.keys();
+  const isWhole = texts.isExact && !hasNull && values.size === count;
+  return {
+    headers,
+    isExact: isWhole && Object.keys(headers).every((name) => name === names.next().value),
+  };
+}
+
 /** The headers of the record at the cursor as an object of texts. The last of a repeated name wins. */
 export const headerObjectOf = (cursor: RecordCursor): Readonly<Record<string, string>> =>
-  Object.fromEntries(pairsOf(cursor));
+  objectOf(new HeaderTexts(cursor)).headers;
 
 /** `headers` for the record at the cursor, and also `header_list` if that object differs from what is stored. */
 export function headerMembersOf(cursor: RecordCursor): HeaderMembers {
-  const pairs = pairsOf(cursor);
-  const headers = Object.fromEntries(pairs);
-  // An object has each name once, and puts names that are numbers first.
-  const names = Object.keys(headers);
-  const isExact =
-    (cursor.flags & RECORD_HAS_NULL_HEADERS) === 0 &&
-    pairs.every(([name], i) => name === names[i]) &&
-    (!pairs.some(([name, value]) => name.includes("\ufffd") || value.includes("\ufffd")) ||
-      headerListOf(cursor).every(isText));
-  return isExact ? { headers } : { headers, header_list: listedHeaders(headerListOf(cursor)) };
+  const { headers, isExact } = objectOf(new HeaderTexts(cursor));
+  return isExact ? { headers } : { headers, header_list: listedHeadersOf(cursor) };
+}
+
+/** The headers of the record at the cursor as `header_list`. */
+export function listedHeadersOf(cursor: RecordCursor): readonly ListedHeader[] {
+  const texts = new HeaderTexts(cursor);
+  const list: ListedHeader[] = [];
+  texts.each((nameStart, nameEnd, start, end) => {
+    const value = start < 0 ? null : texts.base64(start, end);
+    list.push(
+      texts.isUtf8(nameStart, nameEnd)
+        ? { name: texts.text(nameStart, nameEnd), value_b64: value }
+        : { name_b64: texts.base64(nameStart, nameEnd), value_b64: value },
+    );
+  });
+  return list;
 }
 
 /** Whether the name and the value of a header are UTF-8. */
@@ -144,11 +245,13 @@ function contentIn(item: object, name: string): Uint8Array | null | undefined {
   }
 }
 
-const pairsOf = ({ bytes, headersStart, headersEnd, flags }: RecordCursor): [string, string][] =>
-  decodeHeaders(bytes, headersStart, headersEnd, flags);
-
 /** Copies the headers of the record at the cursor. */
-export function headerListOf({ bytes, headersStart, headersEnd, flags }: RecordCursor): Header[] {
+export function headerListOf({
+  bytes,
+  headersStart,
+  headersEnd,
+  flags,
+}: Pick<RecordCursor, "bytes" | "headersStart" | "headersEnd" | "flags">): Header[] {
   const headers: Header[] = [];
   if (headersStart < 0) return headers;
   const own = new Uint8Array(bytes.subarray(headersStart, headersEnd));

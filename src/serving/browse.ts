@@ -4,6 +4,7 @@
 import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
+import { replyBytesOf } from "../model/header-list.ts";
 import { RecordCursor } from "../model/record.ts";
 import type { HeldTopic } from "./held-topic.ts";
 import type { ReadTurns } from "./read-turns.ts";
@@ -176,10 +177,9 @@ function readStep<T>(
     for (const slice of slices) {
       for (cursor.open(slice); cursor.next() && cursor.offset < window.to; ) {
         if (cursor.offset < window.next) continue;
-        const { timestampMs: timeMs, keyStart, keyEnd, headersStart, headersEnd } = cursor;
+        const { timestampMs: timeMs } = cursor;
         window.records += 1;
-        window.bytes +=
-          cursor.valueEnd - cursor.valueStart + keyEnd - keyStart + headersEnd - headersStart;
+        window.bytes += replyBytesOf(cursor);
         window.firstMs ??= timeMs;
         window.lastMs = timeMs;
         const item = keep(cursor, partition);

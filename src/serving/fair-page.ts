@@ -5,6 +5,7 @@ import type { RecordBatch } from "../broker/mod.ts";
 import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
+import { replyBytesOf } from "../model/header-list.ts";
 import { RecordCursor } from "../model/record.ts";
 import { ColdPartitions } from "./cold-partitions.ts";
 import type { HeldTopic } from "./held-topic.ts";
@@ -46,7 +47,9 @@ export class FairPage<T> {
   readonly #bytesMax: number;
   readonly #visitor: PageVisitor<T>;
   #count = 0;
+  /** What the records count towards `#bytesMax`. */
   #bytes = 0;
+  #valueBytes = 0;
   #isFull = false;
   /** Partitions that have not contributed to the page of records yet in this round-robin cycle. */
   #round: PagePart[] = [];
@@ -178,7 +181,7 @@ export class FairPage<T> {
     for (const slice of batch.slices) {
       cursor.open(slice).skipTo(part.nextOffset);
       while (cursor.next()) {
-        const bytes = this.#bytes + cursor.valueEnd - cursor.valueStart;
+        const bytes = this.#bytes + replyBytesOf(cursor);
         // In a consume reply, each partition's first record may exceed the partition's share of the bytes, and the very
         // first may exceed the total limit.
         const bytesEnd = this.#count === this.#countBefore ? this.#bytesMax : this.#bytesEnd;
@@ -186,6 +189,7 @@ export class FairPage<T> {
         this.#visitor.record(cursor, this.#count);
         this.#count += 1;
         this.#bytes = bytes;
+        this.#valueBytes += cursor.valueEnd - cursor.valueStart;
         part.nextOffset = cursor.offset + 1;
       }
       assert(
@@ -213,7 +217,7 @@ export class FairPage<T> {
       return this.#visitor.damaged(this.#damage.error, this.#damage.part.partition);
     const traffic = this.#services.traffic.of(this.#topic.id);
     traffic.recordsOut += this.#count;
-    traffic.bytesOut += this.#bytes;
+    traffic.bytesOut += this.#valueBytes;
     return this.#visitor.finish(this.#count);
   }
 }

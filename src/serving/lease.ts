@@ -6,6 +6,7 @@ import type { Result } from "../lib/result.ts";
 import { fail } from "../lib/result.ts";
 import { ColdFailure, isColdWait } from "../model/cold-reads.ts";
 import type { Refusal } from "../model/errors.ts";
+import { replyBytesOf } from "../model/header-list.ts";
 import type { LeasedMessage, SettlementOutcome } from "../model/queue.ts";
 import { RecordCursor } from "../model/record.ts";
 import type { Scope } from "../model/scopes.ts";
@@ -107,6 +108,7 @@ async function visit<T>(
 ): Promise<readonly LeasedMessage[]> {
   let left = messages;
   let bytes = 0;
+  let valueBytes = 0;
   let isEmpty = true;
   const cold: LeasedMessage[] = [];
   while (left.length > 0 && bytes < limits.CONSUME_BYTES_DEFAULT) {
@@ -126,11 +128,12 @@ async function visit<T>(
       for (const slice of slices) {
         cursor.open(slice);
         // A slice can go on for a whole batch after the last leased record.
-        while (taken < run.length && cursor.next()) {
+        while (taken < run.length && bytes < limits.CONSUME_BYTES_DEFAULT && cursor.next()) {
           const message = run[taken];
           if (message?.offset !== cursor.offset) continue;
           visitor.message(message, cursor);
-          bytes += cursor.valueEnd - cursor.valueStart;
+          bytes += replyBytesOf(cursor);
+          valueBytes += cursor.valueEnd - cursor.valueStart;
           taken += 1;
         }
       }
@@ -143,7 +146,7 @@ async function visit<T>(
     traffic.of(topic.id).recordsOut += taken;
     isEmpty &&= taken === 0;
   }
-  if (bytes > 0) traffic.of(topic.id).bytesOut += bytes;
+  if (valueBytes > 0) traffic.of(topic.id).bytesOut += valueBytes;
   return cold.length === 0 ? left : [...cold, ...left];
 }
 

@@ -1,6 +1,6 @@
 // Takes the records out of a read for work queues. Not every offset has one: aborted transactions leave holes.
 
-import { type CopiedRecord, copyOf } from "../../model/header-list.ts";
+import { type PackedRecord, packedCopyOf } from "../../model/packed-headers.ts";
 import { RecordCursor } from "../../model/record.ts";
 import type { RecordBatch } from "../record-batch.ts";
 
@@ -13,7 +13,7 @@ export interface Stretch<T> {
 }
 
 /** A record with the time of its append. */
-export type TimedRecord = CopiedRecord & { readonly timestampMs: number };
+export type TimedRecord = PackedRecord & { readonly timestampMs: number };
 
 /** Takes the records of a read from `from` up to `end`. The stretch is empty if the first offset was deleted. */
 export function stretchOf<T>(
@@ -47,7 +47,7 @@ export function copiesOf(batch: RecordBatch, from: number, count: number): Stret
   const isHole = first !== undefined && !new RecordCursor().open(first).skipTo(from).next();
   const end = Math.max(from + count, isHole ? first.baseOffset + first.count : 0);
   return stretchOf(batch, from, end, (cursor) => ({
-    ...copyOf(cursor),
+    ...packedCopyOf(cursor),
     timestampMs: cursor.timestampMs,
   }));
 }

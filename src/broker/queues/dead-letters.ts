@@ -3,7 +3,7 @@
 
 import { ColdFailure } from "../../model/cold-reads.ts";
 import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
-import { type CopiedRecord, plainOf } from "../../model/header-list.ts";
+import { editedRecord, type PackedRecord } from "../../model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import type { HeldMessage } from "../../model/queue.ts";
 import { MESSAGE_SETTLED_BYTES, QUEUE_ADVANCED_BYTES, SETTLED } from "../../model/queue-codec.ts";
@@ -25,7 +25,7 @@ export function readRecord(
   topicId: number,
   partition: number,
   offset: number,
-): Promise<CopiedRecord | undefined> {
+): Promise<PackedRecord | undefined> {
   const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
   const batch = read(request);
   // Copy the record at once: the bytes of a read are valid only until the next `await`.
@@ -34,7 +34,7 @@ export function readRecord(
     : Promise.resolve(recordOf(batch, offset));
 }
 
-const recordOf = (batch: RecordBatch, offset: number): CopiedRecord | undefined =>
+const recordOf = (batch: RecordBatch, offset: number): PackedRecord | undefined =>
   copiesOf(batch, offset, 1).records[0];
 
 /** Why a work queue cannot dead-letter messages, as a machine-readable code. */
@@ -96,7 +96,7 @@ export class DeadLetters {
   #write(
     queue: Queue,
     message: HeldMessage,
-    record: CopiedRecord | undefined,
+    record: PackedRecord | undefined,
     reason: string,
   ): GivenUp {
     const replica = this.#replica;
@@ -121,8 +121,7 @@ export class DeadLetters {
     if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
       return "dead_letter_topic_missing";
     if (replica.gate.diskRefusal !== undefined) return "disk_full";
-    const headers = letterHeaders(record.headers, queue, message, reason);
-    const letter = plainOf({ ...record, headers });
+    const letter = editedRecord(record, letterHeaders(queue, message, reason));
     const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
     const refusal =
       settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);

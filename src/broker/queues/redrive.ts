@@ -6,7 +6,7 @@ import { DamagedRecords } from "../../lib/fatal.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import type { CopiedRecord } from "../../model/header-list.ts";
+import type { PackedRecord } from "../../model/packed-headers.ts";
 import { type QueueSettings, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../model/queue.ts";
 import { HELD, MESSAGE_HELD_BYTES } from "../../model/queue-codec.ts";
 import type { Replica, Term } from "../../replica/mod.ts";
@@ -170,7 +170,7 @@ export class Redrive {
   }
 
   /** The next letters. None if they are damaged or deleted. */
-  #read(run: Run): Promise<Stretch<CopiedRecord>> {
+  #read(run: Run): Promise<Stretch<PackedRecord>> {
     const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
@@ -300,7 +300,7 @@ const NOT_YET = refuse(
 
 function matches(
   { topic, group, key }: LetterFilter = {},
-  letter: CopiedRecord,
+  letter: PackedRecord,
   origin: Origin | undefined,
 ): boolean {
   const hasKey =

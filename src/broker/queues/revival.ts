@@ -3,7 +3,7 @@
 import { DamagedRecords } from "../../lib/fatal.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { type CopiedRecord, plainOf } from "../../model/header-list.ts";
+import { editedRecord, type PackedRecord } from "../../model/packed-headers.ts";
 import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
@@ -18,7 +18,7 @@ export type Revived = "held" | "copied" | "skipped";
 
 /** A dead letter whose queue names its dead-letter topic. */
 interface BelievedLetter {
-  readonly letter: CopiedRecord;
+  readonly letter: PackedRecord;
   readonly origin: Origin;
   readonly queue: Queue;
   /** Whether the topic had the letter's job at its origin when that was read. */
@@ -55,7 +55,7 @@ export class Revival {
   }
 
   /** Whether the queue's topic still has a letter's job at its origin. A topic that was created again has other records there. */
-  isStored(letter: CopiedRecord, origin: Origin, queue: Queue): Promise<boolean> {
+  isStored(letter: PackedRecord, origin: Origin, queue: Queue): Promise<boolean> {
     const { partition, offset } = origin;
     const topic = this.#replica.state.byId(queue.topicId);
     const isReadable =
@@ -126,12 +126,12 @@ export class Revival {
       key === undefined ? 0 : choosePartition(key, topic.partitions, topic.settings.partitioner);
     const partition = origin.partition < topic.partitions ? origin.partition : other;
     const offset = topic.reservedOffset[partition] ?? 0;
-    const headers = copyHeaders(letter.headers, queue, partition, offset);
+    const headers = copyHeaders(queue, partition, offset);
     copyRecord(
       this.#replica,
       this.#rules,
       topic,
-      plainOf({ ...letter, headers }),
+      editedRecord(letter, headers),
       moreBytes,
       partition,
     );

@@ -6,9 +6,9 @@ import { sameBytes } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { resolveTime } from "../../lib/time-text.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { headerMembersOf } from "../../model/header-list.ts";
+import { headerMembersOf, headerReplyBytesOf, someHeaderValue } from "../../model/header-list.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
-import { decodeHeaders, type RecordCursor } from "../../model/record.ts";
+import type { RecordCursor } from "../../model/record.ts";
 import {
   browse,
   findReadable,
@@ -99,9 +99,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
     limit: query.limit ?? limits.CONSUME_RECORDS_DEFAULT,
     keep: (cursor, partition) => {
       if (!matches(cursor)) return undefined;
-      held.add(
-        Math.min(cursor.valueEnd - cursor.valueStart, limits.BROWSE_SHOWN_BYTES) + MESSAGE_BYTES,
-      );
+      held.add(shownBytesOf(cursor));
       return messageOf(cursor, partition, query.encoding, limits.BROWSE_SHOWN_BYTES);
     },
     isSpent: (records, bytes) =>
@@ -206,20 +204,35 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
     : largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, message });
 }
 
-/** About the memory of a listed message besides its value. */
+/** About the memory of a listed message besides its key, headers and value. */
 const MESSAGE_BYTES = 512;
+
+/** About the memory of the record at the cursor as a listed message. */
+function shownBytesOf(cursor: RecordCursor): number {
+  const bytesMax = limits.BROWSE_SHOWN_BYTES;
+  return (
+    MESSAGE_BYTES +
+    Math.min(cursor.valueEnd - cursor.valueStart, bytesMax) +
+    Math.min(cursor.keyEnd - cursor.keyStart, bytesMax) +
+    (cursor.headersEnd - cursor.headersStart > bytesMax ? 0 : headerReplyBytesOf(cursor))
+  );
+}
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 function filterOf({ key, text = "" }: Query): (cursor: RecordCursor) => boolean {
   const wanted = text.toLowerCase();
   const has = (found: string): boolean => found.toLowerCase().includes(wanted);
-  return ({ bytes, keyStart, keyEnd, valueStart, valueEnd, headersStart, headersEnd, flags }) =>
-    (key === undefined || sameBytes(bytes, keyStart, keyEnd, key)) &&
-    (wanted === "" ||
-      has(decoder.decode(bytes.subarray(valueStart, valueEnd))) ||
-      (keyStart >= 0 && has(decoder.decode(bytes.subarray(keyStart, keyEnd)))) ||
-      decodeHeaders(bytes, headersStart, headersEnd, flags).some(([, value]) => has(value)));
+  return (cursor) => {
+    const { bytes, keyStart, keyEnd, valueStart, valueEnd, headersStart } = cursor;
+    return (
+      (key === undefined || sameBytes(bytes, keyStart, keyEnd, key)) &&
+      (wanted === "" ||
+        has(decoder.decode(bytes.subarray(valueStart, valueEnd))) ||
+        (keyStart >= 0 && has(decoder.decode(bytes.subarray(keyStart, keyEnd)))) ||
+        (headersStart >= 0 && someHeaderValue(cursor, has)))
+    );
+  };
 }
 
 /** A record in the form of a consume reply, with at most `bytesMax` of its value, its key and its headers each. */

@@ -3,6 +3,7 @@
 
 import { limits } from "../../config/mod.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
+import { RECORD_HEADERS_MAX, tooManyHeaders } from "../../model/header-list.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import {
   eachHeader,
@@ -62,7 +63,7 @@ export function encodedRoutes(services: WriteServices): readonly Route[] {
 function take(
   { broker, config, traffic, waiters }: WriteServices,
   slot: number,
-  { request, params, body }: WriteCall,
+  { request, params, body, grant }: WriteCall,
 ): Refusal | undefined {
   const query = checkQuery(ProduceEncodedQuery, request.url);
   if (!query.ok) return query.error;
@@ -72,6 +73,12 @@ function take(
   if (!named.ok) return named.error;
   const record = recordIn(body);
   if (record === undefined) return INVALID;
+  // A backup can have records with more headers, which an administrator must be able to restore.
+  if (record.headerCount > RECORD_HEADERS_MAX && !(grant?.allows("full") && grant.isUnscoped))
+    return refuse(
+      "limit_exceeded",
+      `${tooManyHeaders(record.headerCount)}, unless the token has the scope admin for all topics`,
+    );
   const { topic: name = "" } = params;
   const topic = writableTopic(broker, name);
   if (topic === undefined) return refuse("topic_not_found");
@@ -91,14 +98,16 @@ function take(
 }
 
 /** The record that fills `bytes`; undefined when they are anything else. */
-function recordIn(bytes: Uint8Array): PlainRecord | undefined {
+function recordIn(bytes: Uint8Array): (PlainRecord & { readonly headerCount: number }) | undefined {
   const cursor = new RecordCursor().reset(bytes, 0, bytes.length);
   if (!cursor.next() || cursor.offset > 0 || cursor.position < bytes.length) return undefined;
   const { flags, isNull, headersStart, headersEnd } = cursor;
   let end = -1;
   let hasNull = false;
+  let headerCount = 0;
   eachHeader(bytes, headersStart, headersEnd, flags, (_from, _to, valueStart, valueEnd) => {
     end = valueEnd;
+    headerCount += 1;
     hasNull ||= valueStart < 0;
   });
   const part = (from: number, to: number) => (from < 0 ? undefined : bytes.subarray(from, to));
@@ -112,6 +121,7 @@ function recordIn(bytes: Uint8Array): PlainRecord | undefined {
   return {
     key: part(cursor.keyStart, cursor.keyEnd),
     headers: part(headersStart, headersEnd),
+    headerCount,
     value,
     traits: traitsOf(isNull, hasNull, cursor.eventTimeMs),
   };

@@ -164,7 +164,7 @@ const consumed = {
   ),
   max_bytes: atMost(
     limits.CONSUME_BYTES_MAX,
-    "Maximum bytes of values in the reply, up to 16 MiB. The first record is always returned. Default 4 MiB.",
+    "Maximum bytes of keys, headers and values in the reply, up to 16 MiB. The first record is always returned. Default 4 MiB.",
   ),
   consistency: word(
     ["local", "linearizable"],

@@ -1,6 +1,7 @@
 // Checks a record batch of a producer, and converts its records to the log's encoding (`model/record.ts`).
 
 import { viewOf } from "../../lib/bytes.ts";
+import { RECORD_HEADERS_MAX, tooManyHeaders } from "../../model/header-list.ts";
 import {
   EVENT_TIME_BYTES,
   EVENT_TIME_MS_MAX,
@@ -162,6 +163,8 @@ export class BatchReader {
     const valueBytes = this.#length(-1);
     const valueStart = this.#pass(valueBytes);
     const headers = this.#length(0);
+    if (headers > RECORD_HEADERS_MAX)
+      throw new BatchRefused(CODE.invalidRecord, tooManyHeaders(headers), [index]);
     const headersStart = this.#at;
     const nullShift = this.#nullShiftOf(headers);
     if (this.#at !== this.#end) throw invalid(`Record ${index} has a wrong length`);

@@ -4,7 +4,7 @@
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../config/mod.ts";
 import { assert } from "../../lib/assert.ts";
-import { headerListOf, headerObjectOf, listedHeaders } from "../../model/header-list.ts";
+import { headerObjectOf, listedHeadersOf } from "../../model/header-list.ts";
 import { RecordCursor, type RecordSlice } from "../../model/record.ts";
 import type { Fields, StreamRecord } from "../../streams/mod.ts";
 import { slicesOf } from "../record-chunk.ts";
@@ -81,7 +81,7 @@ export class PartitionFeed implements StreamRecord {
   }
 
   get headerList(): readonly Fields[] {
-    return listedHeaders(headerListOf(this.cursor));
+    return listedHeadersOf(this.cursor);
   }
 
   get eventTimeMs(): number | undefined {

@@ -2,7 +2,7 @@
 
 import { encodeText } from "../../lib/bytes.ts";
 import { refuse } from "../../model/errors.ts";
-import { headerListOf, headerObjectOf, listedHeaders } from "../../model/header-list.ts";
+import { headerObjectOf, listedHeadersOf } from "../../model/header-list.ts";
 import { RecordCursor } from "../../model/record.ts";
 import { type PartitionSlice, slicesOf } from "../record-chunk.ts";
 import type { TableSource } from "../sql-request.ts";
@@ -128,6 +128,4 @@ const headersOf = (cursor: RecordCursor): Uint8Array | undefined =>
 
 /** The headers of a record as the JSON of `header_list`. */
 const headerListTextOf = (cursor: RecordCursor): Uint8Array | undefined =>
-  cursor.headersStart < 0
-    ? undefined
-    : encodeText(JSON.stringify(listedHeaders(headerListOf(cursor))));
+  cursor.headersStart < 0 ? undefined : encodeText(JSON.stringify(listedHeadersOf(cursor)));

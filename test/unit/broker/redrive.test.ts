@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { readRecord } from "../../../src/broker/queues/dead-letters.ts";
 import type { LetterFilter } from "../../../src/broker/queues/redrive.ts";
 import { encodeText } from "../../../src/lib/bytes.ts";
-import { plainOf, textHeader } from "../../../src/model/header-list.ts";
+import { headerListOf, plainOf, textHeader } from "../../../src/model/header-list.ts";
 import { encodeHeaders } from "../../../src/model/record.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 
@@ -35,7 +35,9 @@ const recordAt = ({ node }: Jobs, topic: string, offset: number) => {
   const { key, headers, value, isNull, eventTimeMs } = node.wait(
     readRecord((asked) => node.broker.read(asked), node.broker.topic(topic)!.id, 0, offset),
   )!;
-  return { key, headers, value, isNull, eventTimeMs };
+  const { bytes, flags } = headers;
+  const list = headerListOf({ bytes, flags, headersStart: 0, headersEnd: bytes.length });
+  return { key, headers: list, value, isNull, eventTimeMs };
 };
 
 const deleteAll = ({ node }: Jobs) =>

@@ -6,7 +6,6 @@ import { readRecord } from "../../../src/broker/queues/dead-letters.ts";
 import type { RocketLimits } from "../../../src/broker/rocket/ring.ts";
 import { encodeText } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { textHeader } from "../../../src/model/header-list.ts";
 import { encodeHeaders } from "../../../src/model/record.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -242,6 +241,6 @@ test("a request that waits for offsets keeps its bytes when the caller reuses it
   expect(node.wait(readRecord((asked) => node.broker.read(asked), topic, 0, 0))).toMatchObject({
     value: encodeText("first"),
     key: encodeText("key"),
-    headers: [textHeader(["name", "value"])],
+    headers: { bytes: encodeHeaders([["name", "value"]]) },
   });
 });

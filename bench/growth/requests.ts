@@ -135,6 +135,6 @@ export const REQUESTS: readonly Request[] = [
     "txn: a list of 5 million parts",
     "/broker/txn",
     () => `{"produce":[${"{},".repeat(5e6)}{}]}`,
-    400,
+    413,
   ),
 ];

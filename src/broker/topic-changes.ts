@@ -154,8 +154,7 @@ export class TopicChanges {
     return this.#controls.submit(() => {
       const { state, gate } = this.#replica;
       const commands: ControlCommand[] = [];
-      const added = dryRun ?? { topics: 0, partitions: 0 };
-      let addedBytes = 0;
+      const added = { topics: 0, partitions: 0, ...dryRun, bytes: 0 };
       const take = (request: Request): Result<T, Refusal> => {
         const decided = decide(request, state.topicIdMax + added.topics + 1);
         if (!decided.ok) return decided;
@@ -168,13 +167,13 @@ export class TopicChanges {
           !this.#partitions.fits(owner, added.partitions + partitionsAdded)
         )
           return fail(this.#tooMany(this.#partitions, owner));
-        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), addedBytes);
+        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), added.bytes);
         if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
           return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
         commands.push(...decided.value.commands);
         added.topics += topicsAdded;
         added.partitions += partitionsAdded;
-        addedBytes = bytes;
+        added.bytes = bytes;
         return succeed(outcome);
       };
       const byName = new Map<string, Result<T, Refusal>>();
@@ -185,6 +184,7 @@ export class TopicChanges {
           return outcome;
         }),
       );
+      if (dryRun !== undefined) Object.assign(dryRun, added);
       return dryRun !== undefined || commands.length === 0
         ? { answer }
         : { commands, outcome: () => answer };

@@ -6,6 +6,7 @@ import { api, type ConnectionCall, mayUse } from "./api.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf } from "./epochs.ts";
 import { catchUp } from "./locate.ts";
+import { Pace } from "./steps.ts";
 import { isListed, listedTopic, topicFinder, topicIdOf } from "./topics.ts";
 import {
   bool,
@@ -96,16 +97,15 @@ async function createMissing(
 ): Promise<ReadonlyMap<string, number>> {
   const { config, deadlines, longPolls } = call.serving;
   if (!mayCreate || !config.createsTopics) return new Map();
-  const names = [...new Set(topics?.map(({ name }) => name ?? ""))].filter(
-    (name) =>
-      isName(name) &&
-      !isKafkasOwn(name) &&
-      mayUse(call, "write", name) &&
-      call.broker.topic(name) === undefined,
-  );
-  const errors = new Map<string, number>(names.map((name) => [name, CODE.leaderNotAvailable]));
-  if (names.length === 0) return errors;
-  const wanted = names.slice(0, CREATED_MAX);
+  const errors = new Map<string, number>();
+  await new Pace().map(topics ?? [], ({ name }) => {
+    const isWanted =
+      name !== null && isName(name) && !isKafkasOwn(name) && mayUse(call, "write", name);
+    if (isWanted && call.broker.topic(name) === undefined)
+      errors.set(name, CODE.leaderNotAvailable);
+  });
+  if (errors.size === 0) return errors;
+  const wanted = [...errors.keys().take(CREATED_MAX)];
   const creating = call.broker.wantedTopics.create(wanted, config.kafka?.partitions ?? 1);
   if (creating === undefined) {
     const last = wanted.at(-1) ?? "";
@@ -126,11 +126,11 @@ function liveBrokers({ broker }: ConnectionCall): KafkaBrokers {
   return { brokers: brokers.filter(({ state }) => state !== "down"), leaderId };
 }
 
-function topicsOf(
+async function topicsOf(
   call: ConnectionCall,
   request: Request,
   notCreated: ReadonlyMap<string, number>,
-): TopicReply[] {
+): Promise<TopicReply[]> {
   const { broker, grant, version } = call;
   const { brokers, leaderId } = broker.kafkaBrokers();
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
@@ -168,7 +168,7 @@ function topicsOf(
 
   const withId = topicFinder(broker);
   const seen = new Set<string>();
-  return asked.flatMap(({ id, name: given }): TopicReply[] => {
+  const replies = await new Pace().map(asked, ({ id, name: given }): TopicReply[] => {
     const isById = given === null || (given === "" && id.some((byte) => byte !== 0));
     const found = isById ? withId(id) : listedTopic(broker, given);
     const name = isById ? found?.name : given;
@@ -182,6 +182,7 @@ function topicsOf(
     if (found !== undefined) return [shown(found)];
     return [{ name, error: notCreated.get(name) ?? CODE.unknownTopicOrPartition }];
   });
+  return replies.flat();
 }
 
 /** Describes nodes and topics. Any node answers, with what was committed before the request if it can learn that. */
@@ -210,7 +211,7 @@ export const METADATA = api({
       brokers,
       clusterId: call.broker.logId,
       controllerId: leaderId,
-      topics: topicsOf(call, request, notCreated),
+      topics: await topicsOf(call, request, notCreated),
       operations: request.wantsClusterOperations ? permitted(call, ON_CLUSTER) : undefined,
     };
   },

@@ -13,7 +13,7 @@ import { CODE, codeOf } from "./codes.ts";
 import { inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
 import { errorOf, senderOf } from "./transactions.ts";
-import { TURN_BYTES } from "./tuning.ts";
+import { BATCH_TURN_BYTES, REPLY_CULPRITS_MAX, TURN_BYTES } from "./tuning.ts";
 import {
   bytes,
   type Given,
@@ -123,6 +123,7 @@ class Produce {
   /** Bytes of records that the request has worked on in its present turn. */
   #turnBytes = 0;
   #isLate = false;
+  #culpritsLeft = REPLY_CULPRITS_MAX;
   /** The parts without an outcome, and one more until all are submitted. */
   #open = 1;
 
@@ -153,6 +154,7 @@ class Produce {
       if (this.#call.isClosed) return undefined;
       if (this.#turnBytes >= TURN_BYTES) return this.#submitInTurn(i);
       const part = this.#parts[i] as Part;
+      this.#turnBytes += BATCH_TURN_BYTES;
       let header: BatchHeader | undefined;
       try {
         this.#check(part);
@@ -315,7 +317,8 @@ class Produce {
     part.records = NO_BYTES;
     part.error = code;
     part.message = message;
-    part.culprits = culprits.map((index) => ({ index, message }));
+    part.culprits = culprits.slice(0, this.#culpritsLeft).map((index) => ({ index, message }));
+    this.#culpritsLeft -= part.culprits.length;
     this.#failed(part);
     // An unknown producer may begin at any sequence number, so its next batch in flight would overtake this one.
     const { broker } = this.#call;

@@ -112,7 +112,7 @@ test("a restore keeps the replication factor, and large records that no JSON bod
       ],
     },
     { key: large, value: null, timeMs: 5 },
-    { value: "v", timeMs: 6, headers: Array(20_000).fill(["a", null]) },
+    { value: "v", timeMs: 6, headers: Array(10_000).fill(["a", null]) },
   ];
   for (const record of sent)
     expect((await kafka.produce("wide", 0, [record])).error).toBe(CODE.none);

@@ -166,7 +166,8 @@ export class StagedTransactions {
   unstable(group: string): (place: Place) => boolean {
     const held = [...Array.from(this.#open.values(), ({ groups }) => groups), ...this.#committing];
     const names = new Set(held.flatMap((groups) => [...(groups.get(group)?.keys() ?? [])]));
-    return (place) => names.has(nameOfPosition(group, place));
+    // A name that no transaction has may be long, and would be copied for each place.
+    return (place) => names.size > 0 && names.has(nameOfPosition(group, place));
   }
 
   /** Drops the transactions that have timed out. */

@@ -12,6 +12,7 @@ import { Pace } from "../steps.ts";
 import { isListed, listedTopic } from "../topics.ts";
 import {
   bool,
+  encoderAhead,
   int8,
   int16,
   int32,
@@ -49,12 +50,25 @@ function describe(call: Call, type: number, name: string, isCurrent: boolean): S
   return isCurrent ? UNKNOWN : { error: CODE.leaderNotAvailable };
 }
 
+const DESCRIBED = struct({
+  name: string,
+  value: nullable(string),
+  isReadOnly: bool,
+  isDefault: until(0, bool),
+  source: since(1, int8),
+  isSecret: bool,
+  synonyms: since(1, listOf({ name: string, value: nullable(string), source: int8 })),
+  type: since(3, int8),
+  documentation: since(3, nullable(string)),
+});
+const DESCRIBED_FLEXIBLE_FROM = 4;
+
 /** Shows the settings of topics and nodes. */
 export const DESCRIBE_CONFIGS = api({
   name: "DescribeConfigs",
   key: 32,
   versions: [0, 4],
-  flexibleFrom: 4,
+  flexibleFrom: DESCRIBED_FLEXIBLE_FROM,
   request: struct({
     resources: listOf({ type: int8, name: string, only: nullable(list(string)) }),
     wantsSynonyms: since(1, bool),
@@ -67,21 +81,16 @@ export const DESCRIBE_CONFIGS = api({
       message: nullable(string),
       type: int8,
       name: string,
-      settings: listOf({
-        name: string,
-        value: nullable(string),
-        isReadOnly: bool,
-        isDefault: until(0, bool),
-        source: since(1, int8),
-        isSecret: bool,
-        synonyms: since(1, listOf({ name: string, value: nullable(string), source: int8 })),
-        type: since(3, int8),
-        documentation: since(3, nullable(string)),
-      }),
+      settings: list(DESCRIBED),
     }),
   }),
   handle: async ({ resources, wantsSynonyms }, call) => {
     const isCurrent = await catchUp(call);
+    const { version } = call;
+    const encode = encoderAhead(DESCRIBED, {
+      version,
+      isFlexible: version >= DESCRIBED_FLEXIBLE_FROM,
+    });
     const message = `One request describes at most ${DESCRIBED_MAX} resources`;
     return {
       resources: await new Pace().map(resources, ({ type, name, only }, i) => {
@@ -92,13 +101,15 @@ export const DESCRIBE_CONFIGS = api({
         return {
           type,
           name,
-          settings: all
-            .filter((one) => wanted.size === 0 || wanted.has(one.name))
-            .map((one) => ({
-              ...one,
-              isDefault: one.source === FROM_DEFAULT,
-              ...(!wantsSynonyms && { synonyms: [] }),
-            })),
+          settings: encode(
+            all
+              .filter((one) => wanted.size === 0 || wanted.has(one.name))
+              .map((one) => ({
+                ...one,
+                isDefault: one.source === FROM_DEFAULT,
+                ...(!wantsSynonyms && { synonyms: [] }),
+              })),
+          ),
         };
       }),
     };

@@ -12,6 +12,7 @@ import { isListed, listedTopic, topicFinder, topicIdOf } from "../topics.ts";
 import type { ValueOf } from "../wire/fields.ts";
 import {
   bool,
+  encoderAhead,
   int8,
   int16,
   int32,
@@ -52,6 +53,15 @@ const NEW_TOPIC = struct({
   replicas: int16,
   assignments: listOf({ index: int32, brokers: list(int32) }),
   settings: listOf({ name: string, value: nullable(string) }),
+});
+
+/** Only flexible versions have it. */
+const NEW_SETTING = struct({
+  name: string,
+  value: nullable(string),
+  isReadOnly: bool,
+  source: int8,
+  isSecret: bool,
 });
 
 /** The replication factor of a new topic; undefined if the client leaves it to the cluster. */
@@ -111,18 +121,7 @@ export const CREATE_TOPICS = atLeader({
       message: since(1, nullable(string)),
       partitions: since(5, withDefault(-1, int32)),
       replicas: since(5, withDefault(-1, int16)),
-      settings: since(
-        5,
-        nullable(
-          listOf({
-            name: string,
-            value: nullable(string),
-            isReadOnly: bool,
-            source: int8,
-            isSecret: bool,
-          }),
-        ),
-      ),
+      settings: since(5, nullable(list(NEW_SETTING))),
     }),
   }),
   verdictsOf: ({ topics }) => topics,
@@ -141,6 +140,7 @@ export const CREATE_TOPICS = atLeader({
     );
     const { broker, version } = call;
     const nodes = broker.kafkaBrokers().brokers.length;
+    const encode = encoderAhead(NEW_SETTING, { version, isFlexible: true });
     return {
       topics: await new Pace().map(topics, (topic, i) => {
         const { name } = topic;
@@ -152,9 +152,14 @@ export const CREATE_TOPICS = atLeader({
           const own = topic.settings.flatMap((one) =>
             one.value === null ? [] : [[one.name, one.value.trim()]],
           );
-          return { name, partitions, replicas, settings: shownWith(call, Object.fromEntries(own)) };
+          return {
+            name,
+            partitions,
+            replicas,
+            settings: encode(shownWith(call, Object.fromEntries(own))),
+          };
         }
-        const settings = shownSettings(call, topicId);
+        const settings = encode(shownSettings(call, topicId));
         return { name, id: topicIdOf(broker, topicId), partitions, replicas, settings };
       }),
     };

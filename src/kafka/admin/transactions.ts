@@ -5,6 +5,7 @@ import { fullName, partsOfName } from "../../model/scopes.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { inTime } from "../groups/shared.ts";
+import { Pace } from "../steps.ts";
 import { topicWith } from "../topics.ts";
 import { errorOf } from "../transactions.ts";
 import {
@@ -79,11 +80,14 @@ export const DESCRIBE_PRODUCERS = api({
   }),
   async handle(request, call) {
     const isLeading = await leads(call);
-    const { broker } = call;
     const asked = new Map<string, Set<number>>();
-    for (const { name, partitions } of request.topics)
-      asked.set(name, new Set([...(asked.get(name) ?? []), ...partitions]));
-    const topics = Array.from(asked, ([name, partitions]) => {
+    for (const { name, partitions } of request.topics) {
+      const known = asked.get(name) ?? new Set();
+      for (const partition of partitions) known.add(partition);
+      asked.set(name, known);
+    }
+    const topics = await new Pace().map([...asked], ([name, partitions]) => {
+      const { broker } = call;
       const isAllowed = mayUse(call, "read", name);
       const topicId = isAllowed && isLeading ? broker.topic(name)?.id : undefined;
       const all = topicId === undefined ? [] : broker.transactionViews.producers(topicId);
@@ -138,7 +142,7 @@ export const DESCRIBE_TRANSACTIONS = api({
       );
       return { ...view, id, state: STATE_OF[view.phase], topics };
     };
-    return { transactions: Array.from(new Set(request.ids), describe) };
+    return { transactions: await new Pace().map([...new Set(request.ids)], describe) };
   },
 });
 
@@ -224,7 +228,7 @@ export const WRITE_TXN_MARKERS = api({
       const isElsewhere = error === CODE.notCoordinator || error === CODE.coordinatorLoading;
       return isElsewhere ? CODE.notLeader : error;
     };
-    const markers = request.markers.map(async (marker) => {
+    const markers = await new Pace().map(request.markers, async (marker) => {
       const error = await abort(marker);
       const topics = marker.topics.map(({ name, partitions }) => ({
         name,

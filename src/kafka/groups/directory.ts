@@ -189,7 +189,7 @@ export const DELETE_GROUPS = api({
       return deleted.ok ? CODE.none : codeOfGroup(deleted.error);
     };
     const groups = [];
-    // Each deletion looks through all topics, so it waits for its turn. Their writes overlap.
+    // Each deletion waits for its turn. Their writes overlap.
     for (const group of new Set(request.groups))
       groups.push(await reading.run(() => ({ group, deleted: remove(group) })));
     return {

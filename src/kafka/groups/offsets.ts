@@ -6,6 +6,8 @@ import { hasName } from "../../model/scopes.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { leaderEpochOf } from "../epochs.ts";
+import { Pace } from "../steps.ts";
+import { STEP_POSITIONS } from "../tuning.ts";
 import {
   bool,
   int16,
@@ -43,30 +45,50 @@ interface TopicParts<Part> {
 
 type Changed = Result<readonly (GroupError | undefined)[], TransactionError>;
 
-/** Changes the partitions that the client's token covers. Returns the error of the whole change, and that of each partition. */
+/** The partitions of topics, in at least one step. */
+function* stepsOf<Part>(
+  topics: readonly TopicParts<Part>[],
+): Iterable<(Part & { readonly topic: string })[]> {
+  let step = [];
+  for (const { name, partitions } of topics)
+    for (const part of partitions) {
+      if (step.length === STEP_POSITIONS) {
+        yield step;
+        step = [];
+      }
+      step.push({ ...part, topic: name });
+    }
+  yield step;
+}
+
+/**
+ * Changes the partitions that the client's token covers, `STEP_POSITIONS` at a time. Returns the error that has ended the steps,
+ * and that of each partition.
+ */
 export async function changeEach<Part extends { readonly partition: number }>(
   call: Call,
   topics: readonly TopicParts<Part>[],
   change: (parts: readonly (Part & { readonly topic: string })[]) => Promise<Changed>,
 ): Promise<{ readonly error: number; readonly topics: ValueOf<typeof OUTCOMES> }> {
   const { grant } = call;
-  const parts = topics.flatMap(({ name, partitions }) =>
-    grant.covers(name) ? partitions.map((part) => ({ ...part, topic: name })) : [],
-  );
-  const changed = await inTime(call, change(parts));
-  const error = changed.ok ? CODE.none : codeOfGroup(changed.error);
+  const pace = new Pace();
+  const codes: number[] = [];
+  let error: number = CODE.none;
+  for (const parts of stepsOf(topics.filter(({ name }) => grant.covers(name)))) {
+    if (codes.length > 0) await pace.rest();
+    const changed = await inTime(call, change(parts));
+    if (!changed.ok) {
+      error = codeOfGroup(changed.error);
+      break;
+    }
+    for (const one of changed.value) codes.push(codeOfGroup(one));
+  }
   let next = 0;
-  const codeIn = (topic: string): number => {
-    if (!grant.covers(topic)) return CODE.topicAuthorizationFailed;
-    return changed.ok ? codeOfGroup(changed.value[next++]) : error;
-  };
-  return {
-    error,
-    topics: topics.map(({ name, partitions }) => ({
-      name,
-      partitions: partitions.map(({ partition }) => ({ partition, error: codeIn(name) })),
-    })),
-  };
+  const outcomes = await pace.mapPartitions(topics, (name, { partition }) => ({
+    partition,
+    error: grant.covers(name) ? (codes[next++] ?? error) : CODE.topicAuthorizationFailed,
+  }));
+  return { error, topics: outcomes };
 }
 
 /** What older clients get for the errors of a commit that they do not know. */
@@ -75,7 +97,7 @@ const BEFORE_VERSION_9: Partial<Record<GroupError, GroupError>> = {
   groupIdNotFound: "unknownMemberId",
 };
 
-/** Stores positions of a group, all in one log entry. */
+/** Stores positions of a group. */
 export const OFFSET_COMMIT = api({
   name: "OffsetCommit",
   key: 8,
@@ -175,6 +197,7 @@ function positionsOf(
   return topics.map(({ name, partitions }) => {
     if (!grant.covers(name))
       return refusedTopic({ name, partitions }, CODE.topicAuthorizationFailed);
+    if (broker.topic(name) === undefined) return refusedTopic({ name, partitions }, CODE.none);
     const stored =
       known.get(name) ??
       new Map(broker.kafkaGroups.positions(group, name).map((one) => [one.partition, shown(one)]));

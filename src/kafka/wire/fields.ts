@@ -168,10 +168,40 @@ export const list = <T>(item: Field<T>): Sized<readonly T[]> =>
         return items;
       },
       write: (writer, items) => {
-        for (const one of items) write(writer, one);
+        if (items instanceof EncodedItems) writer.raw(items.bytes);
+        else for (const one of items) write(writer, one);
       },
     };
   });
+
+class EncodedItems {
+  readonly length: number;
+  readonly bytes: Uint8Array;
+
+  constructor(length: number, bytes: Uint8Array) {
+    this.length = length;
+    this.bytes = bytes;
+  }
+}
+
+/**
+ * Returns a function that encodes the items of a list at once. Its result stands for the list in a reply, and cannot be read.
+ * A reply with thousands of such lists is so encoded in its handler's steps, and keeps no objects for them.
+ */
+export function encoderAhead<T>(
+  item: Field<T>,
+  form: Form,
+): (items: readonly Given<T>[]) => readonly Given<T>[] {
+  const [write, writer] = [item.encoder(form), new WireWriter()];
+  return (items) => {
+    writer.length = 0;
+    for (const one of items) write(writer, one);
+    return new EncodedItems(
+      items.length,
+      new Uint8Array(writer.written()),
+    ) as unknown as typeof items;
+  };
+}
 
 type Members = Readonly<Record<string, Field<unknown>>>;
 type Struct<M extends Members> = { readonly [Name in keyof M]: ValueOf<M[Name]> };

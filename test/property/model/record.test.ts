@@ -3,7 +3,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import {
-  decodeHeaders,
   encodeHeaders,
   numberHeader,
   putRecord,
@@ -13,6 +12,7 @@ import {
   recordSize,
   varintSize,
 } from "../../../src/model/record.ts";
+import { decodeHeaders } from "../../support/headers.ts";
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const records = fc.array(

@@ -2,8 +2,9 @@
 
 import { decodeText } from "../../../src/lib/bytes.ts";
 import type { CommandCursor } from "../../../src/model/command-codec.ts";
-import { decodeHeaders, RecordCursor } from "../../../src/model/record.ts";
+import { RecordCursor } from "../../../src/model/record.ts";
 import type { TopicsState } from "../../../src/topics/mod.ts";
+import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import type { Verdict } from "./readable.ts";
 

@@ -15,9 +15,10 @@ import {
 } from "../../../src/model/command-codec.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import { KvReader } from "../../../src/model/kv-codec.ts";
-import { decodeHeaders, RecordCursor } from "../../../src/model/record.ts";
+import { RecordCursor } from "../../../src/model/record.ts";
 import { Applier } from "../../../src/replica/apply.ts";
 import { modeNumber, TopicsState } from "../../../src/topics/mod.ts";
+import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
 import type { Produce } from "./operations.ts";

@@ -74,12 +74,18 @@ const TOO_MANY = refuse("payload_too_large", `A batch has more than ${BATCH_RECO
   max_records: BATCH_RECORDS_MAX,
 });
 
-/** Reads the body of a batch, and leaves it unchanged. */
-export function readBatch(saved: Uint8Array): Result<BatchRead, Refusal> {
+/** Bytes of a body after which the reader lets other requests go first. */
+const STEP_BYTES = 1 << 20;
+
+/** The steps of reading a body. */
+export type BatchSteps = Generator<undefined, Result<BatchRead, Refusal>>;
+
+/** Reads the body of a batch, and leaves it unchanged. It yields between the steps of a large one. */
+export function* readBatch(saved: Uint8Array): BatchSteps {
   const utf8 = bodyAsUtf8(saved);
   if (!utf8.ok) return utf8;
   try {
-    return new BatchReader(utf8.value).read();
+    return yield* new BatchReader(utf8.value).read();
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     return fail(refuse("invalid_json", `Request body is not valid JSON: ${error.message}`));
@@ -101,9 +107,10 @@ class BatchReader {
     this.#json = new JsonScanner(bytes);
   }
 
-  read(): Result<BatchRead, Refusal> {
+  *read(): BatchSteps {
     const json = this.#json;
     if (json.peek() !== OPEN_OBJECT) return fail(refuse("invalid_json"));
+    let stepEnd = STEP_BYTES;
     let records: (BatchRecord | Refusal)[] | undefined;
     for (let isMore = json.enter(OPEN_OBJECT); isMore; isMore = json.next(OPEN_OBJECT)) {
       const start = json.length;
@@ -118,6 +125,10 @@ class BatchReader {
       records = [];
       for (let hasItem = json.enter(OPEN_LIST); hasItem; hasItem = json.next(OPEN_LIST)) {
         if (records.length === BATCH_RECORDS_MAX) return fail(TOO_MANY);
+        if (json.at > stepEnd) {
+          stepEnd = json.at + STEP_BYTES;
+          yield;
+        }
         records.push(this.#record());
       }
     }

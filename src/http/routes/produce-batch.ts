@@ -1,6 +1,6 @@
 // The route that produces records with their own keys, headers and partitions, and answers with a result for each.
 
-import { succeed } from "../../lib/result.ts";
+import { type Result, succeed } from "../../lib/result.ts";
 import type { BatchResult } from "../../model/batch.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
@@ -13,7 +13,7 @@ import {
   whyNotCreated,
   writableTopic,
 } from "../../serving/mod.ts";
-import { type BatchRead, readBatch } from "../body/batch-reader.ts";
+import { type BatchRead, type BatchSteps, readBatch } from "../body/batch-reader.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
 import { delayWarning } from "../record-headers.ts";
 import { type ReplyMaker, resultsReply } from "../reply/replies.ts";
@@ -57,6 +57,8 @@ class BatchHandler implements WriteHandler {
   readonly bodyName = "Request body";
   readonly #services: HttpServices;
   readonly #query = new ProduceQuery();
+  /** Large bodies that are being read, or have been: `take` runs again after each pause, and after a missing topic. */
+  readonly #large = new WeakMap<Request, BatchSteps | Result<BatchRead, Refusal>>();
 
   constructor(services: HttpServices) {
     this.#services = services;
@@ -81,7 +83,11 @@ class BatchHandler implements WriteHandler {
       : idempotencyHeaderOf(request.headers);
     if (!key.ok) return key.error;
     query.idempotencyKey = key.value;
-    const read = readBatch(body);
+    const read = this.#read(request, body);
+    if (read === undefined) {
+      setImmediate(again);
+      return "later";
+    }
     if (!read.ok) return read.error;
     const timeoutMs = timeoutOf(query.timeoutMs, config);
     const topic = writableTopic(broker, name);
@@ -113,6 +119,16 @@ class BatchHandler implements WriteHandler {
       ack: ackOf(query.ack, query.timeoutMs),
     };
     return broker.produceBatch(waiters.taken(slot, undefined), batch, note);
+  }
+
+  /** Reads the next step of a request's body. Undefined: there is more to read. */
+  #read(request: Request, body: Uint8Array): Result<BatchRead, Refusal> | undefined {
+    const begun = this.#large.get(request);
+    if (begun !== undefined && "ok" in begun) return begun;
+    const steps = begun ?? readBatch(body);
+    const { value: read } = steps.next();
+    if (begun !== undefined || read === undefined) this.#large.set(request, read ?? steps);
+    return read;
   }
 
   #warnOfDelays(name: string, { longest }: BatchRead): void {

@@ -6,13 +6,7 @@ import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { type Json, writeJson } from "../../lib/json.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import {
-  headerBytes,
-  parseHeaderList,
-  RECORD_HEADERS_MAX,
-  textHeader,
-  tooManyHeaders,
-} from "../../model/header-list.ts";
+import { headerBytes, parseHeaderList, textHeader } from "../../model/header-list.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import { DUPLICATE, type PlainRecord } from "../../model/produce.ts";
 import type {
@@ -300,8 +294,6 @@ function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainRecord, 
   const key = text === undefined ? fromBase64(base64) : encodeText(text);
   if (value === undefined || key === null) return fail(BAD_VALUE);
   if (text !== undefined && base64 !== undefined) return fail(BAD_VALUE);
-  if (Array.isArray(list) && list.length > RECORD_HEADERS_MAX)
-    return fail(refuse("limit_exceeded", tooManyHeaders(list.length)));
   const headers = list ? parseHeaderList(list) : Object.entries(part.headers ?? {}).map(textHeader);
   if (headers === undefined) return fail(invalidParameter("header_list", list, LIST_RULE));
   const keyBytes = key?.length ?? 0;

@@ -2,6 +2,7 @@
 
 import { api, type Call, type ConnectionCall } from "../api.ts";
 import { CODE } from "../codes.ts";
+import { Pace } from "../steps.ts";
 import {
   bool,
   bytes,
@@ -221,8 +222,10 @@ export const LEAVE_GROUP = api({
   async handle({ group, memberId, members }, call) {
     const gate = gateOf(call, "write");
     if (gate !== undefined) return { error: codeOfGroup(gate) };
-    const named = call.version < 3 ? [{ memberId, instanceId: null }] : members;
-    const leaving = named.map((one) => {
+    const named: typeof members =
+      call.version < 3 ? [{ memberId, instanceId: null, reason: null }] : members;
+    const pace = new Pace();
+    const leaving = await pace.map(named, (one) => {
       const member = { memberId: one.memberId, instanceId: one.instanceId ?? undefined };
       return { member, ...groupOf(call, group, { member }) };
     });
@@ -230,7 +233,9 @@ export const LEAVE_GROUP = api({
     if (leaving.some(({ member, isCovered }) => member.instanceId !== undefined && !isCovered))
       return { error: CODE.groupAuthorizationFailed };
     const { kafkaGroups } = call.broker;
-    const errors = leaving.map(({ id, member }) => codeOfGroup(kafkaGroups.leave(id, member)));
+    const errors = await pace.map(leaving, ({ id, member }) =>
+      codeOfGroup(kafkaGroups.leave(id, member)),
+    );
     const reply =
       call.version < 3
         ? { error: errors[0] ?? CODE.none }

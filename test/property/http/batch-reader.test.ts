@@ -8,6 +8,14 @@ import { JsonScanner } from "../../../src/lib/json-scanner.ts";
 import { DELAY_HEADER } from "../../../src/model/queue.ts";
 import { encodeHeaders, traitsOf } from "../../../src/model/record.ts";
 
+function readWhole(body: Uint8Array) {
+  const steps = readBatch(body);
+  for (;;) {
+    const { value } = steps.next();
+    if (value !== undefined) return value;
+  }
+}
+
 const { SEED = `${Date.now() % 1e9}` } = process.env;
 const options = { seed: Number(SEED), numRuns: 1000 };
 
@@ -34,7 +42,7 @@ test("a batch is read as JSON.parse reads it, in any spelling", () => {
   fc.assert(
     fc.property(fc.array(record, { maxLength: 4 }), spelling, (records, [space, isAscii]) => {
       const spell = (json: string): string => (isAscii ? asAscii(json) : json);
-      const read = readBatch(encodeText(spell(JSON.stringify({ records }, null, space))));
+      const read = readWhole(encodeText(spell(JSON.stringify({ records }, null, space))));
       const expected = records.map(({ value, key, headers, partition = -1, ...more }) => {
         const pairs = Object.entries(headers ?? {});
         if (more.delay_ms !== undefined) pairs.unshift([DELAY_HEADER, `${more.delay_ms}`]);
@@ -101,7 +109,7 @@ test("damage within the records refuses the body exactly if it is no JSON", () =
     fc.property(damaged(list), (records) => {
       const body = `{"records":[${records}]}`;
       const isJson = attempt(() => JSON.parse(body)) !== "SyntaxError";
-      const read = readBatch(encodeText(body));
+      const read = readWhole(encodeText(body));
       expect(read.ok && read.value.records.length).toBe(isJson && JSON.parse(body).records.length);
     }),
     options,
@@ -109,6 +117,6 @@ test("damage within the records refuses the body exactly if it is no JSON", () =
 });
 
 test("deep nesting is refused without exhausting the stack", () => {
-  const read = readBatch(encodeText(`{"records":[{"value":${"[".repeat(1e6)}`));
+  const read = readWhole(encodeText(`{"records":[{"value":${"[".repeat(1e6)}`));
   expect(read).toMatchObject({ ok: false, error: { code: "invalid_json" } });
 });

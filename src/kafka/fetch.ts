@@ -10,6 +10,7 @@ import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
 import { type Found, isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
 import { confirmLead, failed, locate } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
+import { Pace } from "./steps.ts";
 import * as tuning from "./tuning.ts";
 import {
   bytes,
@@ -244,6 +245,7 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
     wanted = look();
     if (!isLeading) return wanted.map(({ index }) => ({ index, error: CODE.notLeader }));
   }
+  if (wanted.length > tuning.STEP_POSITIONS) await new Pace().rest();
   // The same fetch again takes over the cold reads of the last one, so that it gets their records or errors however slow they are.
   const last = unfinished.get(call.signal);
   unfinished.delete(call.signal);

@@ -11,7 +11,7 @@ export class Pace {
   #endMs = performance.now() + STEP_MS;
   #items = 0;
 
-  /** Counts an item, and tells whether the step has had its time. Then `rest` is due. */
+  /** Counts items, and tells whether the step has had its time. Then `rest` is due. */
   isOver(items = 1): boolean {
     this.#items += items;
     if (this.#items < ITEMS_PER_LOOK) return false;

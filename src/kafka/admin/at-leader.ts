@@ -6,6 +6,7 @@ import type { RelayedRequest } from "../../model/relayed.ts";
 import { Grant, type ServingParts } from "../../serving/mod.ts";
 import type { Api, Call, ConnectionCall } from "../api.ts";
 import { CODE } from "../codes.ts";
+import { Pace } from "../steps.ts";
 import type { Field, Form, Given } from "../wire/fields.ts";
 import { ITEMS_MAX, WireReader } from "../wire/reader.ts";
 import { WireWriter } from "../wire/writer.ts";
@@ -70,7 +71,9 @@ async function carryOut<Request, Reply>(
   const { config, lifecycle, longPolls } = call.serving;
   const form = formOf(declared, call.version);
   // Ids are views of the connection's input, so each attempt takes them from a copy.
+  const pace = new Pace();
   const body = encode(declared.request, form, given as Given<Request>);
+  if (pace.isOver(Infinity)) await pace.rest();
   const here = (): Promise<Given<Reply>> =>
     declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
   if (call.broker.featureLevel < FEATURE.kafkaRelay || body.length > REQUEST_LENGTH_MAX)

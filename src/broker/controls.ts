@@ -1,6 +1,7 @@
 // Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
 // that every refusal is based on committed data and every logged command contains the already decided result.
 
+import { ALL_TOPICS, type Scope } from "../model/scopes.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { bytesBetween, type FloorSearch } from "../log/mod.ts";
@@ -10,7 +11,7 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
-import type { Shares } from "../model/shares.ts";
+import { type SharedLimit, Shares } from "../model/shares.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import {
   abortedCountOf,
@@ -67,22 +68,40 @@ export class Controls {
   /** Replaced on a node that has a bucket. */
   packs: PackedFloors = { bytesBelow: noBucket, advance: noBucket };
   readonly #replica: Replica;
-  readonly #limits: ControlLimits;
-  /** Queued requests to change topics or retention. Each waits until the previous one is answered. */
-  readonly #queue: (() => void)[] = [];
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
+  /** Queued requests by the owner of their topic. Each waits until the previous one is answered, and the owners take turns. */
+  readonly #queues = new Map<Scope, (() => void)[]>();
+  #queued = 0;
   #isBusy = false;
   #isDraining = false;
 
   constructor(replica: Replica, limits: ControlLimits) {
     this.#replica = replica;
-    this.#limits = limits;
+    this.#shares = limits.shares ?? new Shares();
+    this.#limit = this.#shares.limit({
+      name: "waiting_changes",
+      max: limits.waitingMax,
+      total: () => this.#queued,
+      parts: () => Array.from(this.#queues, ([owner, queue]) => [owner, queue.length]),
+    });
   }
 
-  /** Queues a request to change topics or retention, and evaluates it once all earlier such requests are applied. */
-  submit<T>(evaluate: () => Evaluated<T>): Promise<Result<T, Refusal>> {
-    if (this.#queue.length >= this.#limits.waitingMax) return Promise.resolve(fail(TOO_MANY));
+  /**
+   * Queues a request to change topics or retention, and evaluates it once all earlier such requests of its scope are applied.
+   * @param topic The name whose owner it counts for. Undefined: the node's own request.
+   */
+  submit<T>(evaluate: () => Evaluated<T>, topic?: string): Promise<Result<T, Refusal>> {
+    const owner = topic === undefined ? ALL_TOPICS : this.#shares.ownerOfName(topic);
+    if (!this.#limit.fits(owner)) {
+      const { fields, sentence } = this.#limit.refused(owner);
+      return Promise.resolve(fail(refuse("overloaded", TOO_MANY.message + sentence, fields)));
+    }
+    const queue = this.#queues.get(owner) ?? [];
+    this.#queues.set(owner, queue);
+    this.#queued += 1;
     return new Promise((resolve) => {
-      this.#queue.push(() => {
+      queue.push(() => {
         const replica = this.#replica;
         const gate = replica.gate.refusal;
         if (gate !== undefined) return this.#finish(() => resolve(fail(gate)));
@@ -107,10 +126,15 @@ export class Controls {
   #next(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
-    for (let run = this.#queue[0]; run !== undefined && !this.#isBusy; run = this.#queue[0]) {
-      this.#queue.shift();
+    // An owner that is put back at the end is visited again.
+    for (const [owner, queue] of this.#queues) {
+      if (this.#isBusy) break;
+      const run = queue.shift();
+      this.#queues.delete(owner);
+      if (queue.length > 0) this.#queues.set(owner, queue);
+      this.#queued -= 1;
       this.#isBusy = true;
-      run();
+      run?.();
     }
     this.#isDraining = false;
   }
@@ -138,7 +162,7 @@ export class Controls {
             deletedRecords: recordTotalOf(topic),
           }),
       };
-    });
+    }, name);
   }
 
   /** Raises the start offset of one partition, at most to its stable end. Removes nothing when the topic does not exist. */
@@ -210,7 +234,7 @@ export class Controls {
         commands: [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }],
         outcome: () => succeed({ deletedCount, freedBytes: bytesBelow - oldBytes }),
       };
-    });
+    }, topic.name);
   }
 
   /** Sets one or both retention limits of a partition, a topic or all topics. A limit that is left out keeps its value. */
@@ -260,7 +284,7 @@ export class Controls {
             sealedBytesAfter: log.segmentBytes,
           }),
       };
-    });
+    }, request.topic);
   }
 }
 

@@ -1,5 +1,6 @@
 // What all work with a bucket shares: its settings, its ports, the node's log, and what it reports.
 
+import type { Shares } from "../model/shares.ts";
 import type { Broker } from "../broker/mod.ts";
 import { Histogram } from "../lib/histogram.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -59,6 +60,8 @@ export interface BucketHost {
   readonly tuning: BucketTuning;
   readonly status: BucketStatus;
   readonly logger: Logger;
+  /** Undefined: no token has a scope. */
+  readonly shares?: Shares;
   /** A random number from 0 up to 1. */
   readonly random: () => number;
   /** Draws a writer: 64 random bits as 16 hexadecimal digits. */

@@ -28,6 +28,7 @@ export class ColdFailure extends DamagedRecords {
     >,
     message: string,
     lost?: { readonly key: string; readonly partition: number; readonly nextOffset: number },
+    more?: Refusal["fields"],
   ) {
     super(message, lost === undefined, lost?.nextOffset);
     const fields = lost && {
@@ -35,6 +36,6 @@ export class ColdFailure extends DamagedRecords {
       partition: lost.partition,
       next_offset: lost.nextOffset,
     };
-    this.refusal = refuse(code, message, fields);
+    this.refusal = refuse(code, message, fields ?? more);
   }
 }

@@ -1,5 +1,6 @@
 // Fetches ranges of packs, a few at a time and in the order in which they were asked for.
 
+import { RESERVED_PART, type SharedLimit } from "../../model/shares.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError, type ByteRange } from "../port.ts";
@@ -26,7 +27,9 @@ export class PackGets {
   /** Rejects with `BucketError`, or with the `ColdFailure` `overloaded`. */
   async get(key: string, range: ByteRange): Promise<Uint8Array> {
     const { bucket, replica, tuning } = this.#parts;
-    if (this.#waiting.length >= tuning.coldWaitsMax) throw tooManyReads(tuning.coldWaitsMax);
+    // The reads in the reserves of scopes need places too.
+    const max = tuning.coldWaitsMax * (1 + RESERVED_PART);
+    if (this.#waiting.length >= max) throw tooManyReads(tuning.coldWaitsMax);
     const lateMs = replica.clock.monotonicMs() + tuning.coldWaitMs;
     if (this.isBusy) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     else this.#running += 1;
@@ -64,5 +67,5 @@ export class PackGets {
 }
 
 /** The failure of a read for which there is no room. */
-export const tooManyReads = (max: number): ColdFailure =>
-  new ColdFailure("overloaded", `More than ${max} reads wait for the bucket`);
+export const tooManyReads = (max: number, cause?: ReturnType<SharedLimit["refused"]>): ColdFailure =>
+  new ColdFailure("overloaded", `More than ${max} reads wait for the bucket${cause?.sentence ?? ""}`, undefined, cause?.fields);

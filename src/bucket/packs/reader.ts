@@ -1,6 +1,8 @@
 // Answers the broker's reads and searches by time from packs, on any node. Each of them ends within `coldWaitMs`; its requests
 // go on, so that a second attempt finds their results in the cache.
 
+import { type SharedLimit, Shares } from "../../model/shares.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { ColdRead, ColdRecords } from "../../broker/mod.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import type { RecordSlice } from "../../model/record.ts";
@@ -12,6 +14,8 @@ import { tooManyReads } from "./gets.ts";
 import { ReadAhead } from "./read-ahead.ts";
 
 interface Wait {
+  /** The owner of the topic. */
+  readonly scope: Scope;
   readonly sinceMs: number;
   readonly reject: (error: unknown) => void;
 }
@@ -29,26 +33,35 @@ export class PackReader implements ColdRecords {
   readonly #ahead: ReadAhead;
   /** Oldest first. */
   readonly #waits = new Set<Wait>();
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
   #isClosed = false;
 
   constructor(parts: BucketParts, finder: PackFinder) {
     this.#parts = parts;
     this.#finder = finder;
     this.#ahead = new ReadAhead(parts, finder);
+    this.#shares = parts.shares ?? new Shares();
+    this.#limit = this.#shares.limit({
+      name: "cold_reads",
+      max: parts.tuning.coldWaitsMax,
+      total: () => this.#waits.size,
+      parts: () => Array.from(this.#waits, ({ scope }) => [scope, 1]),
+    });
     parts.broker.records.cold = this;
   }
 
   read(request: ColdRead): readonly RecordSlice[] | Promise<readonly RecordSlice[]> {
     const found = this.#known(request);
     const slices = found && this.#finder.cache.get<readonly RecordSlice[]>(blockName(found));
-    if (found === undefined || slices === undefined) return this.#bound(() => this.#load(request));
+    if (found === undefined || slices === undefined) return this.#bound(request.topicId, () => this.#load(request));
     this.#parts.status.cacheHits += 1;
     this.#ahead.touch(found);
     return wantedOf(slices, request);
   }
 
   offsetSince(topicId: number, partition: number, offset: number, timeMs: number) {
-    return this.#bound(async () => {
+    return this.#bound(topicId, async () => {
       const isReached = ({ lastMs }: PackedRange): boolean => lastMs >= timeMs;
       const found = await this.#finder.find({ topicId, partition, offset, isReached });
       if (found === undefined) return undefined;
@@ -112,13 +125,14 @@ export class PackReader implements ColdRecords {
   }
 
   /** Limits the number and the time of waits, and turns the bucket's errors into a reader's. */
-  #bound<T>(work: () => Promise<T>): Promise<T> {
+  #bound<T>(topicId: number, work: () => Promise<T>): Promise<T> {
     const { replica, tuning } = this.#parts;
     if (this.#isClosed) return Promise.reject(unavailable(CLOSED));
-    if (this.#waits.size >= tuning.coldWaitsMax)
-      return Promise.reject(tooManyReads(tuning.coldWaitsMax));
+    const scope = this.#shares.ownerOfName(replica.state.byId(topicId)?.name ?? "");
+    if (!this.#limit.fits(scope))
+      return Promise.reject(tooManyReads(tuning.coldWaitsMax, this.#limit.refused(scope)));
     const { promise, resolve, reject } = Promise.withResolvers<T>();
-    const wait = { sinceMs: replica.clock.monotonicMs(), reject };
+    const wait = { scope, sinceMs: replica.clock.monotonicMs(), reject };
     this.#waits.add(wait);
     void work()
       .finally(() => this.#end(wait))

@@ -238,6 +238,24 @@ export const LISTENER_ROWS: readonly Row[] = [
     },
   },
   {
+    tables: ["waiting_changes"],
+    fills: {
+      // Both protocols call the broker, here in one turn, so that the queue does not drain meanwhile.
+      async broker(scene) {
+        lowered(scene, "waiting_changes", 20);
+        const { broker } = scene.node;
+        const answers: string[] = [];
+        const create = async (name: string) => {
+          const created = await broker.createTopic({ name, partitions: 1, mode: "sealed" });
+          answers.push(created.ok ? name : `${created.error.fields?.["scope"]}`);
+        };
+        const ofB = Array.from({ length: 22 }, (_, i) => create(`b.${i}`));
+        await Promise.all([...ofB, create("a.new")]);
+        expect(answers.slice(0, 4)).toEqual(["b.*", "b.0", "b.1", "a.new"]);
+      },
+    },
+  },
+  {
     tables: ["queries"],
     async use(scene) {
       expect((await scene.http("a", "POST", "/broker/sql", SQL)).status).toBe(200);

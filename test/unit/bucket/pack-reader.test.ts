@@ -1,5 +1,6 @@
 // Tests the reader of packs against a bucket in memory: what it fetches, what it keeps, and what it says about lost packs.
 
+import { Shares } from "../../../src/model/shares.ts";
 import { expect, test } from "bun:test";
 import { markerKey, packKey } from "../../../src/bucket/layout.ts";
 import { PackFinder } from "../../../src/bucket/packs/finder.ts";
@@ -60,7 +61,7 @@ function setUp(memoryBytes = 3_000_000, get?: Bucket["get"]) {
   for (const [number, bytes] of STORED.entries())
     store.objects.set(keyOf(number), new Uint8Array(bytes));
   const series = [{ first: 0, last: PACKS - 1, writer: WRITER, clusterId: CLUSTER }];
-  const topic = { partitions: 1, packedEnd: [END] };
+  const topic = { name: "b.t", partitions: 1, packedEnd: [END] };
   const status = new BucketStatus();
   const parts = {
     bucket: { ...store.direct, get: get ?? store.direct.get },
@@ -68,6 +69,7 @@ function setUp(memoryBytes = 3_000_000, get?: Bucket["get"]) {
     settings: { memoryBytes },
     tuning: { ...BUCKET_TUNING, coldWaitsMax: 40 },
     status,
+    shares: new Shares(["a.*", "b.*"]),
     broker: { records: {} },
     replica: {
       clock: { monotonicMs: () => clock.nowMs },
@@ -82,7 +84,7 @@ function setUp(memoryBytes = 3_000_000, get?: Bucket["get"]) {
       () => undefined,
       (error: unknown) => (error instanceof ColdFailure ? error.refusal : Promise.reject(error)),
     );
-  return { store, clock, status, reader, read, refusalAt };
+  return { store, topic, clock, status, reader, read, refusalAt };
 }
 
 test.each([3_000_000, 300_000, 1000])(
@@ -170,6 +172,19 @@ test("reads of a bucket that hangs end at their deadline, and those beyond the l
   reader.tick();
   for (const refusal of await Promise.all(waiting))
     expect(refusal?.code).toBe("bucket_unavailable");
+});
+
+test("a scope whose reads wait for the bucket leaves a reserve to another", async () => {
+  const { topic, reader, refusalAt } = setUp(undefined, () => new Promise(() => undefined));
+  for (let offset = 0; offset < 40; offset++) void refusalAt(offset);
+  const refused = refusalAt(0);
+  topic.name = "a.t";
+  const admitted = refusalAt(0);
+
+  reader.close();
+
+  expect((await refused)?.fields).toEqual({ limit: "cold_reads", max: 40, scope: "b.*" });
+  expect((await admitted)?.code).toBe("bucket_unavailable");
 });
 
 test("waits for the bucket take no turn from reads of the disk", async () => {

@@ -1,7 +1,6 @@
 // Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
 // that every refusal is based on committed data and every logged command contains the already decided result.
 
-import { ALL_TOPICS, type Scope } from "../model/scopes.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { bytesBetween, type FloorSearch } from "../log/mod.ts";
@@ -11,6 +10,7 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { ALL_TOPICS, type Scope } from "../model/scopes.ts";
 import { type SharedLimit, Shares } from "../model/shares.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import {
@@ -68,7 +68,7 @@ export class Controls {
   /** Replaced on a node that has a bucket. */
   packs: PackedFloors = { bytesBelow: noBucket, advance: noBucket };
   readonly #replica: Replica;
-  readonly #shares: Shares;
+  readonly shares: Shares;
   readonly #limit: SharedLimit;
   /** Queued requests by the owner of their topic. Each waits until the previous one is answered, and the owners take turns. */
   readonly #queues = new Map<Scope, (() => void)[]>();
@@ -78,8 +78,8 @@ export class Controls {
 
   constructor(replica: Replica, limits: ControlLimits) {
     this.#replica = replica;
-    this.#shares = limits.shares ?? new Shares();
-    this.#limit = this.#shares.limit({
+    this.shares = limits.shares ?? new Shares();
+    this.#limit = this.shares.limit({
       name: "waiting_changes",
       max: limits.waitingMax,
       total: () => this.#queued,
@@ -92,7 +92,7 @@ export class Controls {
    * @param topic The name whose owner it counts for. Undefined: the node's own request.
    */
   submit<T>(evaluate: () => Evaluated<T>, topic?: string): Promise<Result<T, Refusal>> {
-    const owner = topic === undefined ? ALL_TOPICS : this.#shares.ownerOfName(topic);
+    const owner = topic === undefined ? ALL_TOPICS : this.shares.ownerOfName(topic);
     if (!this.#limit.fits(owner)) {
       const { fields, sentence } = this.#limit.refused(owner);
       return Promise.resolve(fail(refuse("overloaded", TOO_MANY.message + sentence, fields)));

@@ -1,9 +1,9 @@
 // What all work with a bucket shares: its settings, its ports, the node's log, and what it reports.
 
-import type { Shares } from "../model/shares.ts";
 import type { Broker } from "../broker/mod.ts";
 import { Histogram } from "../lib/histogram.ts";
 import type { Logger } from "../lib/logger.ts";
+import type { Shares } from "../model/shares.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { Bucket, Zstd } from "./port.ts";
 import type { BucketTuning } from "./tuning.ts";

@@ -63,6 +63,7 @@ export class KafkaListener implements NodeListener, Owner {
     this.seats = new Seats(shares, () => Math.floor(parts.connectionsMax() / 2));
     const bytes = { max: limits.kafkaInputBytes(admission.bytesMax), setting: "RF_INFLIGHT_BYTES" };
     this.kept = new Budget(shares, { name: "kafka_waiting_bytes", ...bytes });
+    this.stats.keptBytes = () => this.kept.total;
     this.#input = new Budget(shares, { name: "kafka_input_bytes", ...bytes });
     this.#address = { host: config.advertisedHost, port: config.advertisedPort ?? config.port };
   }

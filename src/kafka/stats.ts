@@ -25,6 +25,8 @@ export class KafkaStats {
   waiting = 0;
   /** Bytes that have arrived and wait for their turn. */
   parkedBytes = 0;
+  /** Bytes of requests that have begun and wait. */
+  keptBytes = (): number => 0;
   readonly requests = new Map<string, number>();
   readonly closed = new Map<CloseReason, number>();
   /** Batches that were not stored, by Kafka's error number. */

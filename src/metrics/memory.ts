@@ -37,6 +37,7 @@ export const memoryMetrics = ({
       requests: inflightBytes,
       bucket: cacheBytes + roundBytes + backupBytes,
       kafka_input: kafka?.parkedBytes ?? 0,
+      kafka_waiting: kafka?.keptBytes() ?? 0,
     };
     // Owners also count pages that they have not touched yet, so their sum can exceed the memory of the process.
     const other = Object.values(counted).reduce((rest, owned) => rest - owned, nodeBytes);

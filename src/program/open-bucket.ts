@@ -33,7 +33,8 @@ export async function openBucket(
     fail: (error: unknown): void => die(logger, error),
   };
   return {
-    start: (live) => new work.BucketService({ ...host, ...live }),
+    start: (live) =>
+      new work.BucketService({ ...host, ...live, shares: live.broker.controls.shares }),
     status: host.status,
     counts: host.bucket,
   };

@@ -1,7 +1,7 @@
 // Fetches ranges of packs, a few at a time and in the order in which they were asked for.
 
-import { RESERVED_PART, type SharedLimit } from "../../model/shares.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
+import { RESERVED_PART, type SharedLimit } from "../../model/shares.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError, type ByteRange } from "../port.ts";
 
@@ -67,5 +67,13 @@ export class PackGets {
 }
 
 /** The failure of a read for which there is no room. */
-export const tooManyReads = (max: number, cause?: ReturnType<SharedLimit["refused"]>): ColdFailure =>
-  new ColdFailure("overloaded", `More than ${max} reads wait for the bucket${cause?.sentence ?? ""}`, undefined, cause?.fields);
+export const tooManyReads = (
+  max: number,
+  cause?: ReturnType<SharedLimit["refused"]>,
+): ColdFailure =>
+  new ColdFailure(
+    "overloaded",
+    `More than ${max} reads wait for the bucket${cause?.sentence ?? ""}`,
+    undefined,
+    cause?.fields,
+  );

@@ -1,11 +1,11 @@
 // Answers the broker's reads and searches by time from packs, on any node. Each of them ends within `coldWaitMs`; its requests
 // go on, so that a second attempt finds their results in the cache.
 
-import { type SharedLimit, Shares } from "../../model/shares.ts";
-import type { Scope } from "../../model/scopes.ts";
 import type { ColdRead, ColdRecords } from "../../broker/mod.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import type { RecordSlice } from "../../model/record.ts";
+import type { Scope } from "../../model/scopes.ts";
+import { type SharedLimit, Shares } from "../../model/shares.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
 import { blockName, type FoundBlock, OBJECT_BYTES, type PackFinder, type Run } from "./finder.ts";
@@ -54,7 +54,8 @@ export class PackReader implements ColdRecords {
   read(request: ColdRead): readonly RecordSlice[] | Promise<readonly RecordSlice[]> {
     const found = this.#known(request);
     const slices = found && this.#finder.cache.get<readonly RecordSlice[]>(blockName(found));
-    if (found === undefined || slices === undefined) return this.#bound(request.topicId, () => this.#load(request));
+    if (found === undefined || slices === undefined)
+      return this.#bound(request.topicId, () => this.#load(request));
     this.#parts.status.cacheHits += 1;
     this.#ahead.touch(found);
     return wantedOf(slices, request);

@@ -1,6 +1,5 @@
 // Tests the reader of packs against a bucket in memory: what it fetches, what it keeps, and what it says about lost packs.
 
-import { Shares } from "../../../src/model/shares.ts";
 import { expect, test } from "bun:test";
 import { markerKey, packKey } from "../../../src/bucket/layout.ts";
 import { PackFinder } from "../../../src/bucket/packs/finder.ts";
@@ -14,6 +13,7 @@ import { Prng } from "../../../src/lib/prng.ts";
 import { encodeKept } from "../../../src/log/format/archive.ts";
 import { partitionKey } from "../../../src/log/mod.ts";
 import { ColdFailure, coldWait } from "../../../src/model/cold-reads.ts";
+import { Shares } from "../../../src/model/shares.ts";
 import { ReadTurns } from "../../../src/serving/read-turns.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 

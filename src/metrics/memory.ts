@@ -11,7 +11,7 @@ import { gauge, gauges, type Sample } from "./series.ts";
 interface MemorySources {
   readonly memoryPlan: MemoryPlan;
   readonly http: Pick<HttpServer, "probe">;
-  readonly kafka?: Pick<KafkaStats, "parkedBytes"> | undefined;
+  readonly kafka?: Pick<KafkaStats, "parkedBytes" | "keptBytes"> | undefined;
   readonly bucket?: BucketSources | undefined;
   readonly node: () => Pick<NodeProbe, "memory">;
 }

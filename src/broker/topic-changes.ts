@@ -188,7 +188,7 @@ export class TopicChanges {
       return dryRun !== undefined || commands.length === 0
         ? { answer }
         : { commands, outcome: () => answer };
-    });
+    }, requests[0]?.name);
   }
 
   #new(request: TopicRequest, topicId: number, partitions: number): Decided<CreatedTopic> {

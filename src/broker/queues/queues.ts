@@ -207,7 +207,7 @@ export class Queues {
         commands: [set, ...positions],
         outcome: () => succeed({ isNew: known === undefined, settings }),
       };
-    });
+    }, topicName);
   }
 
   /** Returns a refusal if a topic cannot have a work queue with the given settings; otherwise undefined. */
@@ -257,7 +257,7 @@ export class Queues {
         commands: [{ kind: "queueDeleted", queueId: found.value.queue.id }],
         outcome: () => succeed(undefined),
       };
-    });
+    }, topicName);
   }
 
   /** Finds a group's work queue. Fails with `topic_not_found`, or with `not_found` if the group is not a queue. */

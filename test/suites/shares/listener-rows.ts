@@ -89,7 +89,7 @@ async function fillReplies(scene: Scene, ask: () => unknown): Promise<void> {
     await scene.http("b", "POST", "/broker/topics/b.t/produce?partition=0", value);
   const limit = limitOf(scene, "reply_bytes");
   await waitUntil("the memory is full", async () => {
-    for (let i = 0; i < 8; i++) await ask();
+    await ask();
     return usedByB(limit) >= limit.table.max;
   });
 }
@@ -233,7 +233,8 @@ export const LISTENER_ROWS: readonly Row[] = [
       kafka: (scene) =>
         fillReplies(scene, async () => {
           const frames = Array(40).fill(requestFrame(FETCH, waitingFetch()));
-          (await scene.kafka("b")).socket.pause().write(Buffer.concat(frames));
+          for (let i = 0; i < 8; i++)
+            (await scene.kafka("b")).socket.pause().write(Buffer.concat(frames));
         }),
     },
   },

@@ -210,3 +210,12 @@ test("batches that are read in several steps at the same time keep their own rec
   };
   await Promise.all(["left", "right"].map(store));
 });
+
+test("a request looks at 20,000 topics, and refuses the others", async () => {
+  const wanted = range(20_001, (i) => ({ name: `bad name ${i}`, partitions: 1, replicas: 1 }));
+  const { topics } = await kafka.ask(CREATE_TOPICS, { topics: wanted }, 4);
+  expect(topics.slice(19_999)).toMatchObject([
+    { error: CODE.invalidTopic },
+    { error: CODE.policyViolation, message: "One request changes at most 20000 topics" },
+  ]);
+});

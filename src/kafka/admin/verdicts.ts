@@ -1,5 +1,6 @@
 // What the admin requests share: the error of each item, the checks before a change, and changes of many topics at once.
 
+import { limits } from "../../config/mod.ts";
 import { type Result, succeed } from "../../lib/result.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { isName, NAME_RULE } from "../../topics/mod.ts";
@@ -27,6 +28,13 @@ export const UNKNOWN: Verdict = {
 export const FORBIDDEN: Verdict = {
   error: CODE.topicAuthorizationFailed,
   message: "The token does not permit this for the topic",
+};
+
+/** Most items of one request that are looked at: enough to name every topic that exists, and as many new ones. */
+const ITEMS_MAX = 2 * limits.TOPICS_MAX;
+const BEYOND: Verdict = {
+  error: CODE.policyViolation,
+  message: `One request changes at most ${ITEMS_MAX} topics`,
 };
 
 /** The verdict for a refusal of the broker. @param invalid The error for an invalid parameter. */
@@ -70,7 +78,7 @@ export async function submitAll<Item, Request extends { readonly name: string },
   const pace = new Pace();
   // After a timeout, the other steps would each wait as long.
   let givenUp: Result<never, Refusal> | undefined;
-  for (let from = 0; from < items.length; from += STEP_TOPICS) {
+  for (let from = 0; from < Math.min(items.length, ITEMS_MAX); from += STEP_TOPICS) {
     if (from > 0) await pace.rest();
     const step = items.slice(from, from + STEP_TOPICS).map(prepare);
     const requests = step.filter((item): item is Request => !("error" in item));
@@ -90,5 +98,6 @@ export async function submitAll<Item, Request extends { readonly name: string },
       verdicts.push(one.ok ? { ...DONE, outcome: one.value } : verdictOf(one.error, invalid));
     }
   }
+  while (verdicts.length < items.length) verdicts.push(BEYOND);
   return verdicts;
 }

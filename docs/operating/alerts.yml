@@ -161,6 +161,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The node has stopped its uploads, because the bucket is not its own alone"
+      - alert: AyderBucketOwnerUnclear
+        expr: ayder_bucket_owner_unclear == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nothing is deleted in a folder of the bucket until an operator names its owner"
       - alert: AyderBucketBacklog
         expr: ayder_bucket_backlog_bytes > 10e9
         for: 30m

@@ -34,6 +34,19 @@ export interface BackupStream {
   close(): void;
 }
 
+/** An operator's word that a folder in the bucket is this cluster's. */
+export interface BucketClaim {
+  /** Undefined: the cluster's own. */
+  readonly folder: string | undefined;
+  readonly isForced: boolean;
+}
+
+/** The folder that was claimed, and the number of objects that were deleted there. */
+export interface BucketClaimed {
+  readonly folder: string;
+  readonly deletedCount: number;
+}
+
 const NOTHING_YET = new Uint8Array(0);
 
 const REPAIRING = refuse(
@@ -43,6 +56,9 @@ const REPAIRING = refuse(
 
 /** Creates the backup streams of a node, and counts them for metrics. */
 export class Backups {
+  /** Replaced on a node that has a bucket. */
+  claimBucket: (request: BucketClaim) => Promise<Result<BucketClaimed, Refusal>> = () =>
+    Promise.resolve(fail(refuse("bucket_unavailable", "RF_BUCKET is not set on the leader")));
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #memory: Uint8Array[] = [];

@@ -4,7 +4,7 @@
 
 export type { KeyEntry } from "../kv/mod.ts";
 export type { HeldFiles, PassedRecords } from "../log/mod.ts";
-export type { BackupStream } from "./backups.ts";
+export type { BackupStream, BucketClaim, BucketClaimed } from "./backups.ts";
 export { Broker, type TopicView } from "./broker.ts";
 export type { PackedFloors } from "./controls.ts";
 export { isAssignor } from "./groups/assignors.ts";

@@ -157,6 +157,7 @@ export const WAITING_BROKER = {
     hash: { step: () => "0".repeat(16), end: nothing },
   }),
   backup: () => fail(REFUSAL),
+  backups: { claimBucket: refused },
   membership: () => ({
     leaderId: undefined,
     term: 0,
@@ -173,6 +174,10 @@ export const WAITING_BROKER = {
 };
 
 /** The broker methods that the HTTP API may call: only those that the stand-in broker used during startup (`WAITING_BROKER`) implements, too. */
-export type BrokerApi = Pick<Broker, Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions">> & {
+export type BrokerApi = Pick<
+  Broker,
+  Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions" | "backups">
+> & {
+  readonly backups: Pick<Broker["backups"], "claimBucket">;
   readonly kafkaTransactions: KafkaTransactionApi;
 };

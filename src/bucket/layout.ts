@@ -1,11 +1,5 @@
-// The names of all objects in a bucket, relative to the configured prefix. Numbers are padded with zeros,
-// so that a listing returns the objects of a folder in their order. docs/format.md describes the contents.
-//
-//   <cluster id>/cluster                                the marker, written first
-//   <cluster id>/log/<first>-<last>-<time>-<checksum>   entries; time and checksum of the last one
-//   <cluster id>/checkpoint/<index>-<writer>/<part>     a backup stream in parts; `done` is written last
-//   <cluster id>/pack/<topic id>/<number>-<writer>      old records of one topic
-//   <cluster id>/heir                                   the id of the restored cluster that owns the packs now
+// The names of all objects in a bucket, relative to the configured prefix. Numbers are padded with zeros, so that a listing returns
+// the objects of a folder in their order. docs/format.md lists them, and describes their contents.
 
 /** A log object: the entries from `first` to `last`, and the time and checksum of the last one. */
 export interface LogName {
@@ -28,6 +22,13 @@ export interface PackName {
   readonly writer: string;
 }
 
+/** A leader's claim to its folder. The nonce is drawn like a writer. */
+export interface ClaimName {
+  readonly number: number;
+  readonly nonce: string;
+}
+
+const SIGN_KEY = /^[^/]+\/(claim|named|heir)-(?:(\d{10})-)?([0-9a-f]{16,32})$/;
 const LOG_KEY = /^[^/]+\/log\/(\d{16})-(\d{16})-(\d{16})-([0-9a-f]{8})$/;
 const CHECKPOINT_KEY = /^[^/]+\/checkpoint\/(\d{16})-([0-9a-f]{16})\/(?:\d{10}|done)?$/;
 const PACK_KEY = /^[^/]+\/pack\/(\d{10})\/(\d{10})-([0-9a-f]{16})$/;
@@ -37,6 +38,26 @@ export const markerKey = (clusterId: string): string => `${clusterId}/cluster`;
 
 /** The object that names the cluster which took over the packs in this folder. */
 export const heirKey = (clusterId: string): string => `${clusterId}/heir`;
+
+/** The object that says that an heir has taken over this very folder, and not one that only borrowed from it. */
+export const heirRecordKey = (clusterId: string, heirId: string): string =>
+  `${clusterId}/heir-${heirId}`;
+
+/** The object by which a leader shows its claim. */
+export const claimKey = (clusterId: string, { number, nonce }: ClaimName): string =>
+  `${clusterId}/claim-${pad(number, 10)}-${nonce}`;
+
+/** The object that says which copy of a cluster an operator has named. */
+export const namedKey = (clusterId: string, nonce: string): string => `${clusterId}/named-${nonce}`;
+
+/** The object whose presence stops all deletions of a cluster and of its copies. */
+export const contestKey = (clusterId: string): string => `${clusterId}/contest`;
+
+/** Parses a key of `heirRecordKey`, `claimKey` or `namedKey`. Only a claim has a number. */
+export function parseSignKey(key: string): (ClaimName & { readonly kind: string }) | undefined {
+  const [, kind = "", number = 0, nonce] = SIGN_KEY.exec(key) ?? [];
+  return nonce === undefined ? undefined : { kind, number: Number(number), nonce };
+}
 
 /** The prefix of all log objects of a cluster. */
 export const logFolder = (clusterId: string): string => `${clusterId}/log/`;

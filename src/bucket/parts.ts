@@ -10,6 +10,8 @@ import type { BucketTuning } from "./tuning.ts";
 
 /** What the operator has set. */
 export interface BucketSettings {
+  /** The address of the bucket with its prefix. A fence holds only there. */
+  readonly place: string;
   /** Committed entries are uploaded at the latest after this time. */
   readonly intervalMs: number;
   /** How far back a restore can go. */
@@ -31,6 +33,10 @@ export type Fence = "unchecked" | "foreign" | "diverged" | "inherited";
 /** The figures that metrics and problems show. They outlive a re-sync. */
 export class BucketStatus {
   fence: Fence | undefined = "unchecked";
+  /** Whether the bucket cannot tell this cluster from a copy of it. Nothing is deleted then. */
+  isContested = false;
+  /** Folders that version 0.3.0 has taken over for this cluster, and that its source may only have borrowed. Nothing is deleted there. */
+  unclearFolders: readonly string[] = [];
   /** Whether the bucket answered this node's last look; undefined before the first. */
   isReachable: boolean | undefined;
   /** Why the last look or upload failed; empty after a success. */

@@ -85,3 +85,22 @@ export async function* listAll(
     hasMore = isTruncated && after !== undefined;
   }
 }
+
+/** Lists all objects and folders directly below a prefix. */
+export async function listLevel(
+  bucket: Bucket,
+  prefix: string,
+): Promise<Pick<Listing, "objects" | "folders">> {
+  const all = { objects: [] as ListedObject[], folders: [] as string[] };
+  for (let after: string | undefined; ; ) {
+    const { folders, objects, isTruncated } = await bucket.list(prefix, { after, byFolder: true });
+    all.objects.push(...objects);
+    all.folders.push(...folders);
+    // `~` sorts after all keys in a folder, which some services would otherwise list again.
+    const last = [...folders.map((folder) => `${folder}~`), ...objects.map(({ key }) => key)]
+      .sort()
+      .at(-1);
+    if (!isTruncated || last === undefined) return all;
+    after = last;
+  }
+}

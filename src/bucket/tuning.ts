@@ -9,6 +9,8 @@ export interface BucketTuning {
   readonly lookMs: number;
   /** The pause before the next look at a bucket that did not answer. */
   readonly probeAgainMs: number;
+  /** With more claims in the log, a leader drops those before its own. While the bucket is away, up to eight times as many gather. */
+  readonly claimsKept: number;
   /** The pause between deletions of old objects. */
   readonly sweepMs: number;
   /** Uncompressed bytes of entries at which a log object is uploaded early. */
@@ -52,6 +54,7 @@ export const BUCKET_TUNING: BucketTuning = {
   backoffMsMax: 30_000,
   lookMs: 60_000,
   probeAgainMs: 5000,
+  claimsKept: 8,
   sweepMs: 3_600_000,
   logObjectBytes: 16 << 20,
   checkpointMs: 86_400_000,

@@ -10,6 +10,7 @@ import {
   foldersOf,
   listClusters,
   type NamedPacks,
+  planTakeOver,
   rangesOf,
   rangeText,
   restoreFrom,
@@ -113,9 +114,13 @@ export class BucketBackup {
     return count;
   }
 
-  /** Makes a restored cluster the heir of its source and of all folders with its packs. */
-  async takeOver(packs: NamedPacks, sourceId: string, heirId: string): Promise<void> {
-    const folders = new Set([...foldersOf(packs), sourceId]);
+  /** Makes a restored cluster the heir of its source. */
+  async takeOver(
+    packs: NamedPacks,
+    { sourceId, clusterId }: { readonly sourceId: string; readonly clusterId: string },
+    insteadOf: string | undefined,
+  ): Promise<void> {
+    const { bucket } = this.#ports;
     const known = await listClusters(this.#ports.bucket);
     const absent = [...foldersOf(packs)].find((folder) => !known.includes(folder));
     if (absent !== undefined)
@@ -123,11 +128,7 @@ export class BucketBackup {
         "data_unusable",
         `Cannot take over the packs of cluster ${absent}: ${this.#url} has no folder of it`,
       );
-    await takeOver(
-      this.#ports.bucket,
-      known.filter((folder) => folders.has(folder)),
-      heirId,
-    );
+    await takeOver(bucket, await planTakeOver(bucket, sourceId, insteadOf), clusterId);
   }
 
   #printRanges(clusterId: string, ranges: ReturnType<typeof rangesOf>): void {

@@ -194,7 +194,7 @@ async function settlePacks(
     throw wrong("--take-over: set RF_BUCKET to the bucket with the packs");
   const owned = bucket ?? (await bucketAt(url, env, voice));
   const missing = await owned.checkPacks(packs);
-  await owned.takeOver(packs, built.sourceId, built.clusterId);
+  await owned.takeOver(packs, built, values["instead-of"]);
   return missing;
 }
 

@@ -9,6 +9,7 @@ import { backup, verify } from "./backup.ts";
 import { bench } from "./bench.ts";
 import { certs } from "./certs.ts";
 import { checkConfig } from "./check-config.ts";
+import { claim } from "./client/claim.ts";
 import { groups } from "./client/groups.ts";
 import { keys } from "./client/keys.ts";
 import { runPlan } from "./client/plan.ts";
@@ -133,6 +134,8 @@ async function run(
       return runPlan(tail(given(name, argv)), given(name, argv), voice);
     case "transactions":
       return runPlan(transactions(given(name, argv)), given(name, argv), voice);
+    case "claim":
+      return runPlan(claim(given(name, argv)), given(name, argv), voice);
     case "groups":
       return runPlan(groups(given(name, argv)), given(name, argv), voice);
     case "kv":

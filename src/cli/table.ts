@@ -278,6 +278,11 @@ export const COMMANDS = {
         summary:
           "Replace the old cluster: it stops writing to the bucket, and the restored cluster owns its packs.",
       },
+      "instead-of": {
+        summary:
+          "With --take-over of a cluster that was taken over before: the cluster that owns its packs now, which is replaced too.",
+        value: "ID",
+      },
       topic: { summary: "Restore only this topic, into a running cluster.", value: "TOPIC" },
       as: {
         summary: "The name of the restored topic. Default: its name in the backup.",

@@ -119,6 +119,7 @@ export interface BucketAccess {
 /** The bucket of a node, and how the node uses it. */
 export interface BucketConfig {
   readonly access: BucketAccess;
+  readonly place: string;
   readonly intervalMs: number;
   readonly keepMs: number;
   readonly localBytes: number;
@@ -240,6 +241,7 @@ export function bucketOf(
   if (!access?.ok) return undefined;
   return {
     access: access.value,
+    place: `${access.value.baseUrl}/${access.value.prefix}`,
     intervalMs: settings.RF_BACKUP_INTERVAL_MS,
     keepMs: settings.RF_BACKUP_KEEP_MS,
     localBytes,

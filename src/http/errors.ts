@@ -46,6 +46,7 @@ const TABLE: Readonly<
   lease_expired: facts(409, "Another worker may have the message"),
   partition_reassigned: facts(409, "Another member of the group may have the partition"),
   change_in_progress: facts(409, "Another change is in progress"),
+  confirmation_needed: facts(409, "Request would do harm unless it is meant"),
   upgrade_pending: facts(409, "Some nodes of the cluster run a version that does not support this"),
   redirect_to_leader: facts(307, "Writes go to the leader"),
   offset_out_of_range: facts(410, "Offset was removed by retention"),

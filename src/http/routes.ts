@@ -4,6 +4,7 @@ import type { Route } from "./route.ts";
 import { adminRoutes } from "./routes/admin.ts";
 import { authRoutes } from "./routes/auth.ts";
 import { backupRoutes } from "./routes/backup.ts";
+import { bucketRoutes } from "./routes/bucket.ts";
 import { clusterRoutes } from "./routes/cluster.ts";
 import { commitRoutes } from "./routes/commit.ts";
 import { consumeRoutes } from "./routes/consume.ts";
@@ -53,6 +54,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...metricsRoutes(services),
     ...adminRoutes(services),
     ...kafkaTransactionRoutes(services),
+    ...bucketRoutes(services),
     ...authRoutes(services),
     ...backupRoutes(services),
     ...clusterRoutes(services),

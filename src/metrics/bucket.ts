@@ -50,6 +50,11 @@ export function bucketMetrics(bucket: BucketSources | undefined): Metric[] {
       "1: the node has stopped its uploads and deletions.",
       one(({ fence }) => Number(fence !== undefined && fence !== "unchecked")),
     ),
+    gauges(
+      "ayder_bucket_owner_unclear",
+      "1: the leader leaves out deletions until an operator names the owner of a folder.",
+      one(({ isContested, unclearFolders }) => Number(isContested || unclearFolders.length > 0)),
+    ),
     counters("ayder_bucket_requests_total", "Requests to the bucket.", () =>
       Array.from(bucket?.counts.requests ?? [], ([name, value]) => {
         const [operation = "", outcome = ""] = name.split(" ");

@@ -29,6 +29,7 @@ export const ERROR_CODES = [
   "lease_expired",
   "partition_reassigned",
   "change_in_progress",
+  "confirmation_needed",
   "upgrade_pending",
   "redirect_to_leader",
   "offset_out_of_range",

@@ -48,6 +48,8 @@ export const FEATURE = {
   wideGroupNames: 4,
   /** Feature: a transactional id stores the exact scope of its token, and scopes that do not overlap can use the same id. */
   scopedIds: 4,
+  /** Feature: the log keeps the cluster's claims to its folder in the bucket, and its fence. */
+  bucketClaims: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

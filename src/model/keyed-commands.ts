@@ -37,6 +37,8 @@ export const KEYED_TABLE = {
   groupRow: 14,
   /** The highest times of the records in stretches of a partition (`broker/kafka/time-marks.ts`). */
   timeMarks: 15,
+  /** The cluster's claims to its folder in the bucket, as JSON (`bucket/backup/claims.ts`). */
+  bucketClaims: 16,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -33,6 +33,18 @@ export function* problemsOfBucket(
       { node },
       `Node ${node} has stopped writing to the bucket: ${FENCES[fence]}.`,
     );
+  else if (status.isContested)
+    yield problem(
+      "bucket_owner_unclear",
+      { node },
+      "The bucket cannot tell this cluster from a copy of its data directory, so nothing is deleted there. Run ayder claim on the original.",
+    );
+  else if (status.unclearFolders.length > 0)
+    yield problem(
+      "bucket_owner_unclear",
+      { node },
+      `This cluster deletes nothing in the folders ${status.unclearFolders.join(", ")}: one of them may only be borrowed. Run ayder claim for each on its owner.`,
+    );
   if (status.isReachable === false)
     yield problem(
       "bucket_unreachable",

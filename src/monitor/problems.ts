@@ -30,6 +30,7 @@ export const KINDS = {
   jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],
   jobs_lost: ["critical", "concepts/queues#retention"],
   bucket_unreachable: ["critical", "operating/bucket#when-the-bucket-fails"],
+  bucket_owner_unclear: ["warning", "operating/bucket#two-clusters-one-bucket"],
   bucket_fenced: ["critical", "operating/bucket#two-clusters-one-bucket"],
   backup_late: ["warning", "operating/bucket#when-the-bucket-fails"],
   bucket_backlog: ["warning", "operating/bucket#when-the-bucket-fails"],

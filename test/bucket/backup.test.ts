@@ -4,9 +4,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync } from "node:fs";
 import { checkpointsFolder, logFolder, parseLogKey } from "../../src/bucket/layout.ts";
-import { listAll } from "../../src/bucket/port.ts";
-import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { expectKept } from "../support/process/backup.ts";
+import { bucketPlace } from "../support/process/bucket-place.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { makeTopic, store } from "../support/process/cluster-client.ts";
 import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
@@ -14,68 +13,10 @@ import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../support/pro
 import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
 const TEST_MS = 240_000;
-const QUICK = { RF_BACKUP_INTERVAL_MS: "100" };
-
-/** The fields that these tests read from the output of the commands. */
-interface Printed {
-  readonly applied_index: number;
-  readonly state_hash: string;
-  readonly missing_packs: number;
-  readonly packs: number;
-  readonly problems: readonly string[];
-  readonly clusters?: readonly {
-    readonly cluster_id: string;
-    readonly ranges: readonly {
-      readonly to: { readonly index: number; readonly time_ms: number };
-    }[];
-  }[];
-}
 
 let minio: Minio;
 
-/** A prefix in the bucket and a directory, for one test. */
-function placeOf(name: string) {
-  const { path, clean } = temporaryDirectory();
-  const url = `${minio.url}/${name}`;
-  const env = { ...minio.env, RF_BUCKET: url };
-  const run = async (...argv: readonly string[]) => {
-    const { code, out, err } = await runCommand([...argv, "--json"], { env });
-    return { code, err, json: JSON.parse(out) as Printed };
-  };
-  const clusters = async () => (await run("restore", url, "--list")).json.clusters ?? [];
-  return {
-    path,
-    url,
-    env,
-    run,
-    clusters,
-    restore: (to: string, ...more: readonly string[]) =>
-      run("restore", url, `${path}/${to}`, ...more),
-    start: (directory: string, more: Readonly<Record<string, string>> = {}) =>
-      startNode({ dataDir: `${path}/${directory}`, env: { ...env, ...QUICK, ...more } }),
-    /** The keys with a prefix, as the nodes name them. */
-    keys: async (prefix = "") =>
-      (await Array.fromAsync(listAll(minio.bucket, `${name}/${prefix}`))).map(({ key }) =>
-        key.slice(name.length + 1),
-      ),
-    /** Waits until the only cluster of the prefix can be restored to a node's present state, and returns that state. */
-    async shipped(node: string) {
-      const state = (await (await call(node, "/admin/state-hash")).json()) as {
-        readonly applied_index: number;
-        readonly hash: string;
-      };
-      const index = state.applied_index;
-      return waitUntil(`the bucket has entry ${index}`, async () => {
-        const [cluster] = await clusters();
-        const to = cluster?.ranges.at(-1)?.to;
-        return cluster && to && to.index >= index
-          ? { index, hash: state.hash, timeMs: to.time_ms, clusterId: cluster.cluster_id }
-          : undefined;
-      });
-    },
-    [Symbol.dispose]: clean,
-  };
-}
+const placeOf = (name: string) => bucketPlace(minio, name);
 
 async function write(url: string, topic: string, value: string): Promise<void> {
   expect((await produce(url, { topic, partition: 0 }, value)).status).toBe(200);
@@ -200,7 +141,7 @@ describe.skipIf(!hasMinio())("a backup in a bucket", () => {
       await write(copy.url, "orders", "fenced");
       expect(await metrics(copy.url, ["ayder_bucket_fenced"])).toEqual([1]);
       expect(await metrics(node.url, ["ayder_bucket_fenced"])).toEqual([0]);
-      expect(await place.keys()).toEqual(keys);
+      expect((await place.keys()).filter((key) => !key.endsWith("/contest"))).toEqual(keys);
       expect((await place.restore("restored")).json.state_hash).toBe(hash);
     },
     TEST_MS,

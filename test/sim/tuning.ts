@@ -270,6 +270,7 @@ const BUCKET: Choices<BucketTuning> = {
   roundExtraShare: [0, 1],
   roundIdleMs: [20],
   packDropMs: [0, 100],
+  claimsKept: [1],
 };
 
 /** Returns a function that chooses thresholds. Some seeds keep most defaults, because many small values can hide each other's effects. */

@@ -1,13 +1,19 @@
 // The continuous backup of one open log. While the node leads, it uploads the log and checkpoints and deletes old objects.
 // Every node looks now and then whether the bucket answers.
 
+import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";
+import { fail, type Result } from "../../lib/result.ts";
 import type { Hold } from "../../log/mod.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import { Deposed } from "../../replica/mod.ts";
 import { markerKey } from "../layout.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
 import { Checkpoints } from "./checkpoints.ts";
+import { hasClaims } from "./claims.ts";
 import { Guard } from "./guard.ts";
-import { Loops, rhythmOf } from "./loops.ts";
+import { isPassing, Loops, rhythmOf } from "./loops.ts";
+import { claimFolder } from "./naming.ts";
 import { Shipper } from "./shipper.ts";
 import { Sweeper } from "./sweeper.ts";
 
@@ -15,11 +21,32 @@ import { Sweeper } from "./sweeper.ts";
 export class Backup {
   readonly #parts: BucketParts;
   #leading: { readonly lead: Loops; readonly shipper: Shipper } | undefined;
+  /** Set while an operator's claim is carried out. */
+  #claiming: Loops | undefined;
   #probeMs = -Infinity;
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
     parts.replica.log.holds.add(() => this.#holds());
+    parts.broker.backups.claimBucket = (request) => this.#claim(request);
+  }
+
+  /** Pauses the backup for an operator's claim. It then begins again with a first look. */
+  async #claim(request: BucketClaim): Promise<Result<BucketClaimed, Refusal>> {
+    const { gate } = this.#parts.replica;
+    if (gate.refusal !== undefined) return fail(gate.refusal);
+    if (this.#claiming !== undefined) return fail(refuse("change_in_progress"));
+    this.#leading?.lead.end();
+    this.#claiming = new Loops(this.#parts);
+    try {
+      return await claimFolder(this.#claiming, request);
+    } catch (error) {
+      if (error instanceof Deposed) return fail(gate.refusalOfOthers);
+      if (!isPassing(error)) throw error;
+      return fail(refuse("bucket_unavailable", `${error.message}. Repeat the request`));
+    } finally {
+      this.#claiming = undefined;
+    }
   }
 
   /** The entries that wait for their upload. A leader that is fenced uploads none. */
@@ -33,19 +60,28 @@ export class Backup {
 
   tick(): void {
     const { replica, status } = this.#parts;
-    if (this.#leading?.lead.isOver) this.close();
-    if (this.#leading === undefined && replica.isLeading) this.#lead();
+    if (this.#leading?.lead.isOver) this.#endLead();
+    if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
+      this.#lead();
     status.backupLagMs = this.#leading?.shipper.lagMs() ?? 0;
     this.#leading?.lead.tick();
     if (replica.clock.monotonicMs() >= this.#probeMs) this.#probe().catch(this.#parts.fail);
   }
 
   close(): void {
-    const { status } = this.#parts;
+    this.#claiming?.end();
+    this.#endLead();
+  }
+
+  #endLead(): void {
+    const { replica, status } = this.#parts;
     this.#leading?.lead.end();
     this.#leading = undefined;
-    if (status.fence !== "diverged") status.fence = "unchecked";
+    // Without claims, only this memory keeps a copy fenced.
+    if (status.fence !== "diverged" || hasClaims(replica)) status.fence = "unchecked";
     // Only the leader knows these.
+    status.isContested = false;
+    status.unclearFolders = [];
     status.missingPacks = 0;
     status.restorableFromMs = 0;
   }

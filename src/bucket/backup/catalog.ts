@@ -12,7 +12,7 @@ import {
   checkpointsFolder,
   parseCheckpointKey,
 } from "../layout.ts";
-import { type Bucket, BucketError, isMissing } from "../port.ts";
+import { type Bucket, BucketError, isMissing, listLevel } from "../port.ts";
 
 const FORMAT = 1;
 const CHECKSUM_DIGITS = 8;
@@ -52,6 +52,8 @@ export interface Done extends NamedPacks {
   readonly shipped: number;
   /** Entries before it that were reclaimed before they were uploaded. */
   readonly gap: IndexRange | null;
+  /** See `Claims.lineage`. */
+  readonly lineage?: string | undefined;
 }
 
 /** The packs that a state names now. */
@@ -104,20 +106,8 @@ export async function readDone(
   return "damaged";
 }
 
-/** Lists the folders directly below a prefix. */
-export async function listFolders(bucket: Bucket, prefix: string): Promise<readonly string[]> {
-  const all: string[] = [];
-  for (let after: string | undefined; ; ) {
-    const { folders, objects, isTruncated } = await bucket.list(prefix, { after, byFolder: true });
-    all.push(...folders);
-    // `~` sorts after all keys in a folder, which some services would otherwise list again.
-    const last = [...folders.map((folder) => `${folder}~`), ...objects.map(({ key }) => key)]
-      .sort()
-      .at(-1);
-    if (!isTruncated || last === undefined) return all;
-    after = last;
-  }
-}
+const listFolders = async (bucket: Bucket, prefix: string): Promise<readonly string[]> =>
+  (await listLevel(bucket, prefix)).folders;
 
 /** The ids of all clusters that have a folder under the prefix. */
 export const listClusters = async (bucket: Bucket): Promise<readonly string[]> =>

@@ -4,6 +4,7 @@ import type { BackupStream } from "../../broker/mod.ts";
 import { Backoff } from "../backoff.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
 import { type Done, encodeDone, packsOf } from "./catalog.ts";
+import { claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { isPassing, type Loops, NotNow, rhythmOf } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
@@ -60,6 +61,7 @@ export class Checkpoints {
       logFrom,
       shipped,
       gap: gap ?? null,
+      lineage: claimsOf(replica).lineage,
       ...packsOf(replica.state),
     };
     const name = { index: applied.index, writer: writer() };
@@ -105,7 +107,7 @@ export class Checkpoints {
     } catch (error) {
       // Damage on a single node fails every attempt, and no horizon would ever pass their parts.
       if (stream.damage() !== undefined) {
-        while (parts > 0) await lead.bucket.delete(keyOf(--parts));
+        while (parts > 0) await this.#guard.delete(keyOf(--parts));
         const untilMs = lead.nowMs + (stream.repairsDamage ? 0 : rhythmOf(lead.parts).sweepMs);
         await lead.until(() => lead.nowMs >= untilMs);
       }

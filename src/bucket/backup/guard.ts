@@ -1,37 +1,40 @@
 // Decides whether the leader may write to its folder and delete there. A copy of a data directory has the same cluster id, so
-// the leader compares the newest objects with its own log.
+// the leader compares the claims and the newest objects with its own log. If it cannot tell which of two copies is the original,
+// it contests the folder, and neither deletes anything until an operator names one.
 
 import { encodeText, viewOf } from "../../lib/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import {
-  type CheckpointName,
-  heirKey,
+  claimKey,
+  contestKey,
   type LogName,
   logFolder,
-  logKeysFrom,
   markerKey,
   parseLogKey,
 } from "../layout.ts";
 import type { Fence } from "../parts.ts";
 import { listAll } from "../port.ts";
+import { foldersOf, packsOf } from "./catalog.ts";
+import { type Found, findEnd } from "./chain.ts";
 import {
-  type Done,
-  foldersOf,
-  type IndexRange,
-  listCheckpoints,
-  packsOf,
-  readDone,
-} from "./catalog.ts";
+  changeClaims,
+  claimsOf,
+  drawClaim,
+  foreignAmong,
+  hasClaims,
+  uploadBound,
+} from "./claims.ts";
 import { type Loops, NotNow, rhythmOf } from "./loops.ts";
+import { readSigns, type Signs } from "./signs.ts";
 
 const FENCES = {
   foreign: {
     event: "bucket_foreign",
-    why: "The bucket lacks the marker of this cluster, whose state names packs",
+    why: "The bucket has no folder of this cluster, whose state names packs",
   },
   diverged: {
     event: "bucket_diverged",
-    why: "The bucket has log entries that this cluster has not written",
+    why: "A copy of this cluster writes to the bucket",
   },
   inherited: {
     event: "bucket_inherited",
@@ -39,29 +42,18 @@ const FENCES = {
   },
 } as const;
 
-/** What a new leader finds in its folder. */
-export interface Found {
-  /** The newest complete checkpoint. */
-  readonly done: Done | undefined;
-  /** The log object with the highest entry. */
-  readonly newest: LogName | undefined;
-  /** The entries up to this index need no upload; undefined without a checkpoint. */
-  readonly shipped: number | undefined;
-  /** Entries after the checkpoint that the log objects lack. */
-  readonly gap: IndexRange | undefined;
-  /** Stored bytes of the log objects after the checkpoint. */
-  readonly bytes: number;
-}
-
 /** The looks of one leader at its folder. */
 export class Guard {
   /** The keys that this leader has uploaded since its last look. They need no comparison. */
   readonly uploaded = new Set<string>();
+  /** What the last look has seen. */
+  signs: Signs | undefined;
   readonly #lead: Loops;
   /** The next look lists the log objects after this key. */
   #after: string | undefined;
   #lookedMs = -Infinity;
   #looking: Promise<void> | undefined;
+  #hasDrawn = false;
 
   constructor(lead: Loops) {
     this.#lead = lead;
@@ -69,31 +61,39 @@ export class Guard {
 
   /** The first look of a term. Rejects if the leader is fenced. */
   async first(): Promise<Found> {
-    const { bucket, clusterId, nowMs } = this.#lead;
+    const lead = this.#lead;
+    const { nowMs, parts } = lead;
     this.#refuseIfDiverged();
-    await this.#lookAtNames();
-    const names = await listCheckpoints(bucket, clusterId);
-    const done = await this.#newestDone(names);
-    this.#after = logKeysFrom(clusterId, done?.logFrom ?? 0);
-    let newest: LogName | undefined;
-    let reach = done?.applied.index ?? 0;
-    let gap: IndexRange | undefined;
-    let bytes = 0;
-    for await (const listed of listAll(bucket, logFolder(clusterId), this.#after)) {
-      const name = parseLogKey(listed.key);
-      if (name === undefined) continue;
-      if (name.first > reach + 1) gap = { first: gap?.first ?? reach + 1, last: name.first - 1 };
-      reach = Math.max(reach, name.last);
-      if (name.last > (newest?.last ?? 0)) newest = name;
-      bytes += listed.bytes;
-      this.#after = listed.key;
-    }
-    if (done !== undefined) await this.#compare(done.applied.index, done.applied.checksum);
-    if (newest !== undefined) await this.#compare(newest.last, newest.checksum);
+    if (!this.#hasDrawn) await drawClaim(lead);
+    this.#hasDrawn = true;
+    const found = await findEnd(lead);
+    // A claim is in the bucket before its leader's objects, so it is listed after them.
+    const signs = await this.#lookAtSigns();
+    const ends = endsOf(found);
+    const verdicts = [];
+    for (const { index, checksum } of ends) verdicts.push(await this.#compare(index, checksum));
+    const bound = uploadBound(signs.claims, claimsOf(parts.replica));
+    if (verdicts.includes("differs") || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
+      await this.#diverge(bound === undefined);
+    if (verdicts.at(-1) === "unknown" && bound === undefined) await this.#contest();
+    if (!signs.hasMarker)
+      await lead.bucket.put(markerKey(lead.clusterId), encodeText(lead.clusterId));
+    await this.#showClaim();
+    this.#after = found.lastKey;
     this.#passed(nowMs);
-    // The log objects before the oldest checkpoint may be deleted.
-    const shipped = Math.max(newest?.last ?? 0, done?.shipped ?? 0, names[0]?.index ?? 0);
-    return { done, newest, shipped: done === undefined ? undefined : shipped, gap, bytes };
+    return found;
+  }
+
+  /** Of two copies that show their claims at once, at least one sees the other's in the look that follows. */
+  async #showClaim(): Promise<void> {
+    const lead = this.#lead;
+    const { history } = claimsOf(lead.parts.replica);
+    const own = history.at(-1);
+    if (own === undefined) return;
+    await lead.bucket.put(claimKey(lead.clusterId, own), encodeText(lead.clusterId));
+    await this.#lookAtSigns();
+    if (history.length > lead.parts.tuning.claimsKept)
+      await changeClaims(lead, () => ({ history: [own] }));
   }
 
   /** Rejects if the leader is fenced. Looks again if the last look is older than `ageMsMax`. */
@@ -107,10 +107,15 @@ export class Guard {
     await this.#looking;
   }
 
+  /** Deletes an object, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
+  async delete(key: string): Promise<void> {
+    await this.permit();
+    if (!this.#lead.parts.status.isContested) await this.#lead.bucket.delete(key);
+  }
+
   async #look(): Promise<void> {
-    const { bucket, clusterId, nowMs } = this.#lead;
-    // The folder was emptied, so the backup must begin again.
-    if (await this.#lookAtNames()) this.#lead.end();
+    const lead = this.#lead;
+    const { bucket, clusterId, nowMs } = lead;
     let newest: LogName | undefined;
     let after = this.#after;
     for await (const { key } of listAll(bucket, logFolder(clusterId), after)) {
@@ -119,43 +124,45 @@ export class Guard {
       if (!this.uploaded.has(key) && name.last > (newest?.last ?? 0)) newest = name;
       after = key;
     }
-    if (newest !== undefined) await this.#compare(newest.last, newest.checksum);
+    const signs = await this.#lookAtSigns();
+    const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
+    // The folder was emptied, or the feature level has risen, so the backup must begin again.
+    if (!signs.hasMarker || (hasClaims(lead.parts.replica) && bound !== Infinity)) lead.end();
+    const verdict = newest && (await this.#compare(newest.last, newest.checksum));
+    if (verdict === "differs") await this.#diverge(bound === undefined);
     this.uploaded.clear();
     this.#after = after;
     this.#passed(nowMs);
   }
 
-  /** Looks for the marker and for an heir. Returns whether it had to write the marker. */
-  async #lookAtNames(): Promise<boolean> {
-    const { bucket, clusterId, parts } = this.#lead;
-    const { objects } = await bucket.list(`${clusterId}/`, { byFolder: true });
-    const has = (wanted: string): boolean => objects.some(({ key }) => key === wanted);
-    if (has(heirKey(clusterId))) this.#fence("inherited");
-    if (has(markerKey(clusterId))) return false;
-    if (foldersOf(packsOf(parts.replica.state)).has(clusterId)) this.#fence("foreign");
-    await bucket.put(markerKey(clusterId), encodeText(clusterId));
-    return true;
+  /** Fences the leader if its folder has an heir, or the signs of a copy. */
+  async #lookAtSigns(): Promise<Signs> {
+    const lead = this.#lead;
+    const { replica } = lead.parts;
+    const signs = await readSigns(lead.bucket, lead.clusterId);
+    this.signs = signs;
+    if (signs.hasHeir) this.#fence("inherited");
+    const isEmpty = !signs.hasMarker && !signs.hasPacks;
+    if (isEmpty && foldersOf(packsOf(replica.state)).has(lead.clusterId)) this.#fence("foreign");
+    const isOtherNamed = (): boolean => signs.named.some((one) => one !== claimsOf(replica).named);
+    const isClaimed = (): boolean => foreignAmong(signs.claims, claimsOf(replica)).length > 0;
+    // The signs may be those of a newer leader of this cluster.
+    if (isOtherNamed() || isClaimed()) await lead.confirm();
+    if (isOtherNamed() || isClaimed()) await this.#diverge(!isOtherNamed());
+    this.#noteContest(signs.isContested);
+    return signs;
   }
 
-  async #newestDone(names: readonly CheckpointName[]): Promise<Done | undefined> {
-    const { bucket, clusterId } = this.#lead;
-    for (const name of names.toReversed()) {
-      const done = await readDone(bucket, clusterId, name);
-      if (typeof done !== "string") return done;
-    }
-    return undefined;
-  }
-
-  /** Fences the leader unless its log has this committed entry. A reclaimed entry cannot be compared. */
-  async #compare(index: number, checksum: number): Promise<void> {
+  /** Compares a committed entry with the log's. A reclaimed one is `unknown`. */
+  async #compare(index: number, checksum: number): Promise<"same" | "differs" | "unknown"> {
     const lead = this.#lead;
     const { replica } = lead.parts;
     // The entry may come from a newer leader of this cluster.
     if (index > replica.appliedIndex) await lead.confirm();
-    if (index > replica.appliedIndex) this.#fence("diverged");
+    if (index > replica.appliedIndex) return "differs";
     lead.check();
     const { entries, segments } = replica.log;
-    if (index < segments.compacted.index) return;
+    if (index < segments.compacted.index) return "unknown";
     let own = segments.compacted.checksum;
     if (index > segments.compacted.index) {
       const span = await entries.read(index, index, 1);
@@ -168,7 +175,7 @@ export class Guard {
         throw new NotNow(`Entry ${index} was moved while it was read`);
       own = header.checksum;
     }
-    if (own !== checksum) this.#fence("diverged");
+    return own === checksum ? "same" : "differs";
   }
 
   #passed(lookedMs: number): void {
@@ -177,9 +184,35 @@ export class Guard {
     this.#lookedMs = lookedMs;
   }
 
-  /** A copy stays fenced, because the entry that showed it may be reclaimed before the next look. */
+  async #contest(): Promise<void> {
+    const { bucket, clusterId } = this.#lead;
+    await bucket.put(contestKey(clusterId), encodeText(clusterId));
+    this.#noteContest(true);
+  }
+
+  #noteContest(isContested: boolean): void {
+    const { logger, status } = this.#lead.parts;
+    if (isContested && !status.isContested) logger.error("bucket_contested");
+    status.isContested = isContested;
+  }
+
+  /**
+   * Fences this copy for good, because the signs of the other may go.
+   * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
+   */
+  async #diverge(mayBeOriginal: boolean): Promise<never> {
+    const lead = this.#lead;
+    // No upload or deletion may begin while the verdict is stored.
+    lead.parts.status.fence ??= "unchecked";
+    if (mayBeOriginal) await this.#contest();
+    await changeClaims(lead, () => ({ fencedAt: lead.parts.settings.place }));
+    this.#fence("diverged");
+  }
+
   #refuseIfDiverged(): void {
-    if (this.#lead.parts.status.fence === "diverged") this.#fence("diverged");
+    const { replica, settings, status } = this.#lead.parts;
+    if (status.fence === "diverged" || claimsOf(replica).fencedAt === settings.place)
+      this.#fence("diverged");
   }
 
   #fence(fence: Exclude<Fence, "unchecked">): never {
@@ -190,3 +223,9 @@ export class Guard {
     throw new NotNow(FENCES[fence].why);
   }
 }
+
+/** The last entries of the newest checkpoint and log object, the highest last. */
+const endsOf = ({ done, newest }: Found): readonly { index: number; checksum: number }[] =>
+  [done?.applied, newest && { index: newest.last, checksum: newest.checksum }]
+    .filter((end) => end !== undefined)
+    .sort((one, other) => one.index - other.index);

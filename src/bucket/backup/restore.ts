@@ -1,11 +1,9 @@
 // Restores a data directory from a bucket: the newest usable checkpoint before the target, then the entries up to the target.
 // It copies no pack.
 
-import { encodeText } from "../../lib/bytes.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import { type ChainEnd, chainOf, FileError, type Files, Restore } from "../../log/mod.ts";
-import { heirKey, type LogName, logFolder, logKey } from "../layout.ts";
-import type { Bucket } from "../port.ts";
+import { type LogName, logFolder, logKey } from "../layout.ts";
 import {
   type BackupPlace,
   type Checkpoint,
@@ -86,15 +84,6 @@ export async function restoreFrom(
   const wanted =
     target.timeMs === undefined ? `index ${target.index}` : new Date(target.timeMs).toISOString();
   throw new FatalError("data_unusable", `Cannot restore to ${wanted}. ${rangesText(contents)}`);
-}
-
-/** Makes a restored cluster the heir of folders: their clusters stop writing, and the heir deletes what it does not need. */
-export async function takeOver(
-  bucket: Bucket,
-  folders: Iterable<string>,
-  heirId: string,
-): Promise<void> {
-  for (const folder of folders) await bucket.put(heirKey(folder), encodeText(heirId));
 }
 
 /** A range for people. */

@@ -4,7 +4,8 @@ import { viewOf } from "../../lib/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import { type LogName, logKey } from "../layout.ts";
 import type { IndexRange } from "./catalog.ts";
-import type { Found, Guard } from "./guard.ts";
+import type { Found } from "./chain.ts";
+import type { Guard } from "./guard.ts";
 import type { Loops } from "./loops.ts";
 
 /** The name under which the log remembers this reader's position. No node can have it as its id. */

@@ -1,25 +1,20 @@
 // Deletes what no restore within the window needs. It judges only by the horizon, the newest checkpoint older than the window.
 // What that checkpoint condemns never becomes needed again, so a deposed leader or a late request deletes nothing wrong.
 
-import { decodeText } from "../../lib/bytes.ts";
 import {
   type CheckpointName,
   checkpointFolder,
   checkpointKey,
-  heirKey,
+  claimKey,
   logFolder,
   parseLogKey,
 } from "../layout.ts";
-import { BucketError, listAll } from "../port.ts";
-import {
-  type Done,
-  listCheckpoints,
-  listClusters,
-  type NamedPacks,
-  packsOf,
-  readDone,
-} from "./catalog.ts";
+import { listAll } from "../port.ts";
+import { type Done, listCheckpoints, type NamedPacks, packsOf } from "./catalog.ts";
+import { readOwnDone } from "./chain.ts";
+import { claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
+import { ownerOf, readHeirs, recordOnlySource } from "./heirs.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
 import { findMissingPacks, judgeBy, listPacks } from "./named-packs.ts";
 
@@ -50,17 +45,21 @@ export class Sweeper {
     const { clusterId, nowMs, parts } = this.lead;
     await this.#guard.permit(0);
     const names = await listCheckpoints(this.lead.bucket, clusterId);
-    const horizon = await this.#horizonOf(names);
+    const found = await this.#horizonOf(names);
+    // The checkpoint may be that of a copy.
+    const horizon = parts.status.isContested ? undefined : found;
     const index = horizon?.applied.index ?? 0;
     // Checkpoints go first, so that each complete one has its log and its packs. An abandoned attempt with the horizon's
     // index stays, because its description may still arrive.
     for (const name of names) if (name.index < index) await this.#deleteCheckpoint(clusterId, name);
     await this.#deleteLog(clusterId, index);
+    await this.#deleteOldClaims();
     if (index === this.#listed.index && nowMs - this.#listed.atMs < rhythmOf(parts).checkpointMs)
       return;
+    const inherited = await this.#inherited();
     if (horizon !== undefined) {
       await this.deletePacks(horizon);
-      await this.#sweepInherited(horizon);
+      for (const folder of inherited) await this.#sweepInherited(folder, horizon);
     }
     const { count, keys } = await findMissingPacks(this.lead.bucket, packsOf(parts.replica.state));
     if (count > 0) {
@@ -73,12 +72,12 @@ export class Sweeper {
   }
 
   async #horizonOf(names: readonly CheckpointName[]): Promise<Done | undefined> {
-    const { bucket, clusterId, parts } = this.lead;
+    const { parts } = this.lead;
     const beforeMs = parts.replica.time.now() - parts.settings.keepMs;
     let horizon: Done | undefined;
     for (const name of names) {
-      const done = await readDone(bucket, clusterId, name);
-      if (typeof done === "string") continue;
+      const done = await readOwnDone(this.lead, name);
+      if (done === undefined) continue;
       if (done.takenMs <= beforeMs) horizon = done;
       parts.status.restorableFromMs = (horizon ?? done).applied.timestampMs;
       if (horizon !== done) break;
@@ -91,29 +90,46 @@ export class Sweeper {
     const { bucket, clusterId } = this.lead;
     const judge = judgeBy(horizon, clusterId);
     for await (const pack of listPacks(bucket, clusterId))
-      if (judge(pack) === "condemned") await this.#delete(pack.key);
+      if (judge(pack) === "condemned") await this.#guard.delete(pack.key);
   }
 
-  /** Deletes all that the horizon does not name in the folders that this cluster has taken over. Nobody adds packs there. */
-  async #sweepInherited(horizon: NamedPacks): Promise<void> {
-    const { bucket, clusterId } = this.lead;
-    for (const folder of await listClusters(bucket).catch(unlessRefused([]))) {
-      if (folder === clusterId) continue;
-      const heir = await bucket.get(heirKey(folder)).then(decodeText, unlessRefused(""));
-      if (heir !== clusterId) continue;
-      for (const name of await listCheckpoints(bucket, folder))
-        await this.#deleteCheckpoint(folder, name);
-      await this.#deleteLog(folder, Infinity);
-      const judge = judgeBy(horizon, folder);
-      for await (const pack of listPacks(bucket, folder))
-        if (judge(pack) !== "named") await this.#delete(pack.key);
-    }
+  /** Those that the log has dropped. They prove nothing any more. */
+  async #deleteOldClaims(): Promise<void> {
+    const { clusterId, parts } = this.lead;
+    const first = claimsOf(parts.replica).history[0]?.number ?? 0;
+    for (const claim of this.#guard.signs?.claims ?? [])
+      if (claim.number < first) await this.#guard.delete(claimKey(clusterId, claim));
+  }
+
+  /** The other folders that this cluster owns beyond doubt. Reports the others that it has taken over. */
+  async #inherited(): Promise<readonly string[]> {
+    const { bucket, clusterId, parts } = this.lead;
+    const heirs = await recordOnlySource(bucket, await readHeirs(bucket), clusterId);
+    const taken = [...heirs.keys()].filter(
+      (folder) => folder !== clusterId && ownerOf(heirs, folder).id === clusterId,
+    );
+    const unclear = taken.filter((folder) => !ownerOf(heirs, folder).isClear);
+    if (unclear.length > parts.status.unclearFolders.length)
+      parts.logger.warn("bucket_owner_unclear", { folders: unclear.join() });
+    parts.status.unclearFolders = unclear;
+    return taken.filter((folder) => !unclear.includes(folder));
+  }
+
+  /** Deletes all that the horizon does not name in a folder that this cluster has taken over. Nobody adds packs there. */
+  async #sweepInherited(folder: string, horizon: NamedPacks): Promise<void> {
+    const { bucket } = this.lead;
+    for (const name of await listCheckpoints(bucket, folder))
+      await this.#deleteCheckpoint(folder, name);
+    await this.#deleteLog(folder, Infinity);
+    const judge = judgeBy(horizon, folder);
+    for await (const pack of listPacks(bucket, folder))
+      if (judge(pack) !== "named") await this.#guard.delete(pack.key);
   }
 
   async #deleteCheckpoint(folder: string, name: CheckpointName): Promise<void> {
-    await this.#delete(checkpointKey(folder, name, "done"));
+    await this.#guard.delete(checkpointKey(folder, name, "done"));
     for await (const { key } of listAll(this.lead.bucket, checkpointFolder(folder, name)))
-      await this.#delete(key);
+      await this.#guard.delete(key);
   }
 
   async #deleteLog(folder: string, upTo: number): Promise<void> {
@@ -121,21 +137,7 @@ export class Sweeper {
       const name = parseLogKey(key);
       if (name === undefined) continue;
       if (name.first > upTo) return;
-      if (name.last <= upTo) await this.#delete(key);
+      if (name.last <= upTo) await this.#guard.delete(key);
     }
   }
-
-  async #delete(key: string): Promise<void> {
-    await this.#guard.permit();
-    await this.lead.bucket.delete(key);
-  }
 }
-
-/** Turns a missing or forbidden object into a value: the credentials may reach only the cluster's own folder. */
-const unlessRefused =
-  <T>(value: T) =>
-  (error: unknown): T => {
-    if (error instanceof BucketError && (error.kind === "missing" || error.kind === "denied"))
-      return value;
-    throw error;
-  };

@@ -216,6 +216,20 @@ export const CLIENT_COMMANDS = {
     options: CLIENT_OPTIONS,
     examples: ["ayder transactions", "ayder transactions abort billing-1 --curl"],
   },
+  claim: {
+    summary: "Name a cluster as the owner of a folder in its bucket, and lift its fences.",
+    details:
+      "Use it when the cluster reports that it is fenced, or that the owner of a folder is unclear (ayder docs bucket). If another cluster or a backup would suffer, the command says how and changes nothing.",
+    arguments: [
+      {
+        name: "folder",
+        summary: "The id of the cluster that wrote the folder. Default: this cluster's own.",
+        isOptional: true,
+      },
+    ],
+    options: { force: { summary: "Confirm what the command has described." }, ...CLIENT_OPTIONS },
+    examples: ["ayder claim --curl"],
+  },
   queue: {
     summary: "Create and show work queues, and run a command for each message.",
     details:

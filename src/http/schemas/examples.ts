@@ -8,6 +8,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   configureTopic: { settings: { "max.message.bytes": null } },
   createTopic: { name: "orders", partitions: 8 },
   abortKafkaTransaction: { transactional_id: "orders-sink-0" },
+  claimBucket: {},
   commit: { topic: "orders", group: "billing", offsets: { 0: 11, 3: 3 } },
   resetGroup: { to: "earliest", dry_run: true },
   setQueue: { mode: "queue", lease_ms: 60_000, dead_letter: "failed" },

@@ -37,6 +37,7 @@ export class WorldBucket {
       lateMsMax: pick([100, 3000]),
     });
     this.settings = {
+      place: "bucket",
       intervalMs: pick([100, 500, 2000]),
       keepMs: pick([1000, 4000, 86_400_000]),
       localBytes: pick([0, 1, 1, 2000, 20_000, 50_000]),

@@ -37,6 +37,7 @@ export function startTiering(
     bucket: store.portOf({ deliver: (reply) => reply() }),
     zstd: SIM_ZSTD,
     settings: {
+      place: "bucket",
       intervalMs: 1000,
       keepMs: 1000,
       localBytes: 1,

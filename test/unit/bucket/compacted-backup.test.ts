@@ -26,6 +26,7 @@ function backedUpNode() {
     bucket: store.portOf({ deliver: (reply) => reply() }),
     zstd: SIM_ZSTD,
     settings: {
+      place: "bucket",
       intervalMs: INTERVAL_MS,
       keepMs: 1e9,
       localBytes: 0,

@@ -84,6 +84,10 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_bucket_backup_lag_seconds: "10" },
   ],
   AyderBucketUnreachable: [{ ayder_bucket_reachable: "0" }, { ayder_bucket_reachable: "1" }],
+  AyderBucketOwnerUnclear: [
+    { ayder_bucket_owner_unclear: "1" },
+    { ayder_bucket_owner_unclear: "0" },
+  ],
   AyderBucketFenced: [{ ayder_bucket_fenced: "1" }, { ayder_bucket_fenced: "0" }],
   AyderBucketBacklog: [
     { ayder_bucket_backlog_bytes: "2e10" },

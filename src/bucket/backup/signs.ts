@@ -1,0 +1,42 @@
+// Reads the small objects at the top of a cluster's folder, which say whose it is.
+
+import {
+  type ClaimName,
+  contestKey,
+  heirKey,
+  markerKey,
+  packFolder,
+  parseSignKey,
+} from "../layout.ts";
+import { type Bucket, listLevel } from "../port.ts";
+
+/** What the top of a folder has. */
+export interface Signs {
+  readonly hasMarker: boolean;
+  readonly hasPacks: boolean;
+  readonly hasHeir: boolean;
+  /** Whether a copy of the cluster has found that the bucket cannot tell which is the original. */
+  readonly isContested: boolean;
+  readonly claims: readonly ClaimName[];
+  /** The nonces of the copies that an operator has named. There is at most one, unless a command was interrupted. */
+  readonly named: readonly string[];
+  /** The clusters whose take-over of the folder was recorded. Only the one in the object `heir` counts. */
+  readonly heirs: readonly string[];
+}
+
+/** Lists the top of a folder. */
+export async function readSigns(bucket: Bucket, folder: string): Promise<Signs> {
+  const { objects, folders } = await listLevel(bucket, `${folder}/`);
+  const keys = objects.map(({ key }) => key);
+  const signs = keys.flatMap((key) => parseSignKey(key) ?? []);
+  const of = (wanted: string) => signs.filter(({ kind }) => kind === wanted);
+  return {
+    hasMarker: keys.includes(markerKey(folder)),
+    hasPacks: folders.includes(packFolder(folder)),
+    hasHeir: keys.includes(heirKey(folder)),
+    isContested: keys.includes(contestKey(folder)),
+    claims: of("claim"),
+    named: of("named").map(({ nonce }) => nonce),
+    heirs: of("heir").map(({ nonce }) => nonce),
+  };
+}

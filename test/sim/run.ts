@@ -4,6 +4,7 @@
 //   --cluster              simulates a cluster instead of a single node
 //   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
 //   --teams                with --listeners: the requests are one team's, and must change nothing of another's
+//   --family               simulates clusters in one bucket that are restored, taken over and copied
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
@@ -16,6 +17,7 @@
 import { parseArgs } from "node:util";
 import { CLUSTER_BUGS, optionsFor } from "./cluster/planted.ts";
 import { findClusterBug, runClusterSeed } from "./cluster/run-seed.ts";
+import { FAMILY_BUGS, runFamilySeed } from "./family/world.ts";
 import { LISTENER_BUGS } from "./listeners/planted.ts";
 import { runListenerSeed } from "./listeners/run-seed.ts";
 import { BUGS } from "./planted.ts";
@@ -32,6 +34,7 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
     listeners: { type: "boolean", default: false },
+    family: { type: "boolean", default: false },
     teams: { type: "boolean", default: false },
     usage: { type: "boolean", default: false },
     plain: { type: "boolean", default: false },
@@ -71,6 +74,8 @@ function bugOf<Name extends string>(
 
 function chosenRun(name: string | undefined): Run {
   if (values.usage) return usageRun(name);
+  if (values.family)
+    return (seed, keepTrace) => runFamilySeed(seed, { bug: bugOf(FAMILY_BUGS, name), keepTrace });
   if (values.listeners) return listenerRun(name);
   return values.cluster ? clusterRun(name) : oneNodeRun(name);
 }
@@ -160,6 +165,7 @@ function report(result: SeedResult, withTrace: boolean): number {
     "usage",
     "listeners",
     "teams",
+    "family",
     "cluster",
     "plain",
     "txn",

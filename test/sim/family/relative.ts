@@ -1,0 +1,98 @@
+// One single-node cluster of a family that shares a simulated bucket.
+
+import { type NamedPacks, packsOf } from "../../../src/bucket/backup/catalog.ts";
+import {
+  type Bucket,
+  BucketService,
+  type BucketSettings,
+  BucketStatus,
+} from "../../../src/bucket/mod.ts";
+import type { BucketTuning } from "../../../src/bucket/tuning.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
+import type { Prng } from "../../../src/lib/prng.ts";
+import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
+import type { SimDisk } from "../../support/sim/disk.ts";
+import { SimNode, type TestClock } from "../../support/sim/node.ts";
+
+const LIMITS = { segmentBytes: 1 << 14, slabBytes: 1 << 13, tailBytes: 1 << 15, segmentsKept: 0 };
+
+/** What the clusters of a family have in common. */
+export interface Home {
+  readonly prng: Prng;
+  readonly clock: TestClock;
+  readonly store: SimBucket;
+  readonly settings: BucketSettings;
+  readonly tuning: BucketTuning;
+  /** Puts the judge between a cluster and the bucket. */
+  watched(relative: Relative, bucket: Bucket): Bucket;
+  fail(error: unknown): void;
+}
+
+/** A cluster, from its first start until it is stopped for good. */
+export class Relative {
+  readonly name: string;
+  node!: SimNode;
+  status!: BucketStatus;
+  isRunning = true;
+  readonly #home: Home;
+  #service!: BucketService;
+
+  constructor(name: string, home: Home, disk: SimDisk) {
+    this.name = name;
+    this.#home = home;
+    this.#start(disk);
+  }
+
+  get id(): string {
+    return this.node.replica.self.clusterId;
+  }
+
+  get packs(): NamedPacks {
+    return packsOf(this.node.replica.state);
+  }
+
+  restart(): void {
+    this.#start(this.node.disk.reopened());
+  }
+
+  #start(disk: SimDisk): void {
+    const home = this.#home;
+    const { prng, store, settings, tuning } = home;
+    const node = new SimNode(disk, { limits: LIMITS }, home.clock);
+    this.node = node;
+    this.status = new BucketStatus();
+    const isAlive = (): boolean => this.isRunning && this.node === node;
+    this.#service = new BucketService({
+      replica: node.replica,
+      broker: node.broker,
+      bucket: home.watched(this, store.portOf({ deliver: (reply) => isAlive() && reply() })),
+      zstd: SIM_ZSTD,
+      settings,
+      tuning,
+      status: this.status,
+      logger: silentLogger,
+      random: () => prng.below(1000) / 1000,
+      writer: () => hexOf(prng, 2),
+      fail: (error) => isAlive() && home.fail(error),
+    });
+  }
+
+  /** Does one piece of work that is due. False: there was none. */
+  step(): boolean {
+    const { node } = this;
+    if (!node.isTurnRequested) return node.disk.step();
+    node.isTurnRequested = false;
+    node.replica.turn();
+    return true;
+  }
+
+  tick(): void {
+    this.node.replica.tick();
+    this.node.broker.retentionPass.tick(this.#home.clock.monotonic);
+    this.#service.tick();
+  }
+}
+
+/** Random hexadecimal digits, eight for each word. */
+export const hexOf = (prng: Prng, words: number): string =>
+  Array.from({ length: words }, () => prng.u32().toString(16).padStart(8, "0")).join("");

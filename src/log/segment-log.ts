@@ -212,6 +212,13 @@ export class SegmentLog {
     return this.segments.sums.bytes + (newestBytes ?? 0);
   }
 
+  /** About the size of a backup: the written bytes of all segments and archives, and the state snapshot. */
+  get storedBytes(): number {
+    const newestBytes = this.segments.all().at(-1)?.position ?? 0;
+    const baseBytes = this.#upkeep.manifest.current.base?.bytes ?? 0;
+    return this.segments.sums.bytes + newestBytes + baseBytes;
+  }
+
   /** Counts of segments and of background work, for metrics. */
   get counts() {
     const { probe } = this.#upkeep.reclaimer;

@@ -16,6 +16,7 @@ import { type Bucket, BucketError, isMissing, listLevel } from "../port.ts";
 
 const FORMAT = 1;
 const CHECKSUM_DIGITS = 8;
+const TOPIC_NAMES_MAX = 20;
 
 /** The packs of one topic. */
 export interface TopicPacks {
@@ -38,8 +39,15 @@ export interface IndexRange {
   readonly last: number;
 }
 
-/** The description of a complete checkpoint. */
-export interface Done extends NamedPacks {
+/** What tells one cluster from another, for people. */
+export interface Portrait {
+  readonly nodeIds: readonly string[];
+  /** The oldest topics. */
+  readonly topicNames: readonly { readonly topicId: number; readonly name: string }[];
+}
+
+/** The description of a complete checkpoint. Version 0.3.0 wrote no portrait. */
+export interface Done extends NamedPacks, Partial<Portrait> {
   /** Its last entry. */
   readonly applied: ChainEnd;
   /** The time of the log when it began. On an idle cluster this is much later than its last entry. */
@@ -64,6 +72,15 @@ export const packsOf = (state: Replica["state"]): NamedPacks => ({
     firstKept: state.packs.firstKept(id),
     series: state.packs.seriesOf(id),
   })),
+});
+
+/** The portrait of a running cluster. */
+export const portraitOf = ({ membership, state }: Replica): Portrait => ({
+  nodeIds: membership.members.map(({ nodeId }) => nodeId),
+  topicNames: Iterator.from(state.topics())
+    .take(TOPIC_NAMES_MAX)
+    .map(({ id, name }) => ({ topicId: id, name }))
+    .toArray(),
 });
 
 /** The ids of the clusters whose folders have the named packs. */

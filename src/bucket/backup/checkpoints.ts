@@ -3,7 +3,7 @@
 import type { BackupStream } from "../../broker/mod.ts";
 import { Backoff } from "../backoff.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
-import { type Done, encodeDone, packsOf } from "./catalog.ts";
+import { type Done, encodeDone, packsOf, portraitOf } from "./catalog.ts";
 import { claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { isPassing, type Loops, NotNow, rhythmOf } from "./loops.ts";
@@ -40,7 +40,11 @@ export class Checkpoints {
     const newest = this.#newest;
     if (newest === undefined || this.#shipper.gap !== undefined) return true;
     if (replica.appliedIndex <= newest.applied.index) return false;
-    if (this.#shipper.bytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
+    const logBytes = this.#shipper.bytes;
+    if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
+    // A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since.
+    if (logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes)
+      return true;
     return replica.time.now() - newest.takenMs >= rhythmOf(parts).checkpointMs;
   }
 
@@ -63,6 +67,7 @@ export class Checkpoints {
       gap: gap ?? null,
       lineage: claimsOf(replica).lineage,
       ...packsOf(replica.state),
+      ...portraitOf(replica),
     };
     const name = { index: applied.index, writer: writer() };
     const heldBytes = 2 * this.#partBytes;

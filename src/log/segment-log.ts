@@ -6,6 +6,7 @@ import { assert } from "../lib/assert.ts";
 import { doublingBounds, Histogram } from "../lib/histogram.ts";
 import type { BackupHead, OpenPart } from "./backup/format.ts";
 import type { KeyCompactor } from "./compaction/key-compactor.ts";
+import { countsOf } from "./counts.ts";
 import { type Disk, type DiskCompletion, type DiskFile, FileError, isUnreadable } from "./disk.ts";
 import { writeFailed } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
@@ -221,24 +222,7 @@ export class SegmentLog {
 
   /** Counts of segments and of background work, for metrics. */
   get counts() {
-    const { probe } = this.#upkeep.reclaimer;
-    return {
-      segments: this.segments.all().length,
-      archives:
-        this.segments.sums.archives + Number(this.segments.all().at(-1)?.kind === "archive"),
-      liveBytes: probe.liveBytes,
-      deadBytes: probe.deadBytes,
-      keys: this.keys.probe,
-      reclaimRuns: probe.runs,
-      reclaimedFiles: probe.files,
-      reclaimedBytes: probe.bytes,
-      compactedIndex: this.segments.compacted.index,
-      underived: this.#upkeep.underivedCount,
-      freeBytes: this.#upkeep.space.freeBytes,
-      reserveBytes: this.#upkeep.reserveBytes,
-      merges: this.#upkeep.merges,
-      scrubbed: this.#upkeep.scrubber.count,
-    };
+    return countsOf(this.segments, this.#upkeep);
   }
 
   /**

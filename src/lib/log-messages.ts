@@ -12,8 +12,13 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   base_rebuilt: "The state snapshot is damaged: rebuilding the state from the log",
   became_leader: "This node has become the leader",
   body_not_received: "The body of a request did not arrive completely",
+  bucket_claimed: "An operator has named this cluster as the owner of a folder in the bucket",
+  bucket_contested:
+    "The bucket cannot tell this cluster from a copy of it, so nothing is deleted there. Run ayder claim on the original",
+  bucket_owner_unclear:
+    "These folders were taken over by version 0.3.0, and one may only be borrowed. Nothing is deleted in them until ayder claim names their owners",
   bucket_diverged:
-    "The bucket has entries of a copy of this cluster: uploads and deletions have stopped",
+    "A copy of this cluster has written to the bucket: uploads and deletions have stopped",
   bucket_foreign:
     "The bucket is not the one with this cluster's packs: uploads and deletions have stopped",
   bucket_inherited:

@@ -94,7 +94,7 @@ export class Listeners {
       sendContinue: () => undefined,
       keepOpen: () => undefined,
     });
-    const parts = { logger, connectionsMax: () => Infinity, die };
+    const parts = { logger, connectionsMax: () => 20_000, die };
     this.#kafka = new KafkaListener(serving, config.kafka as KafkaConfig, parts);
   }
 

@@ -82,6 +82,7 @@ describe("every write route", () => {
       "DELETE /kv/{namespace}",
       "DELETE /kv/{namespace}/{key}",
       "POST /admin/backup",
+      "POST /admin/bucket/claim",
       "POST /admin/compact",
       "POST /admin/kafka/transactions/abort",
       "POST /admin/sealed/gc",

@@ -149,6 +149,36 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The backup in the bucket is more than five minutes behind"
+      - alert: AyderBackupBroken
+        expr: ayder_bucket_backup_broken == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "No restore can reach the newest writes until a checkpoint is complete"
+      - alert: AyderBackupGap
+        expr: increase(ayder_bucket_backup_gaps_total[1h]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup has lost entries or objects, so some moments cannot be restored"
+      - alert: AyderCheckpointLate
+        expr: ayder_bucket_checkpoint_late_seconds > 21600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A checkpoint has been due for six hours"
+      - alert: AyderBucketWorkFails
+        expr: ayder_bucket_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Uploads, deletions, checks or renewals of credentials keep failing: the labels name the work and the service's code"
+      - alert: AyderPacksArchived
+        expr: ayder_bucket_archived_packs > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Packs are in a storage class that cannot be read at once"
       - alert: AyderBucketUnreachable
         expr: ayder_bucket_reachable == 0
         for: 5m

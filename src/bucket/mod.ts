@@ -8,7 +8,7 @@ export { findMissingPacks } from "./backup/named-packs.ts";
 export { rangeText, restoreFrom, type Target } from "./backup/restore.ts";
 export { type BackupPlace, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
 export { verifyBucket } from "./backup/verify.ts";
-export { type BucketSettings, BucketStatus } from "./parts.ts";
+export { type BucketSettings, BucketStatus, type BucketWork, type Failure } from "./parts.ts";
 export {
   type Bucket,
   BucketError,

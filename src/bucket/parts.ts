@@ -30,6 +30,17 @@ export interface BucketSettings {
  */
 export type Fence = "unchecked" | "foreign" | "diverged" | "inherited";
 
+/** The kinds of work that can fail. `upload` is that of the log, `check` that of the backup, and `listing` that of all packs. */
+export type BucketWork =
+  "upload" | "checkpoint" | "pack" | "delete" | "check" | "listing" | "credentials";
+
+/** Why a kind of work fails. */
+export interface Failure {
+  readonly message: string;
+  /** See `BucketError.code`. */
+  readonly code: string;
+}
+
 /** The figures that metrics and problems show. They outlive a re-sync. */
 export class BucketStatus {
   fence: Fence | undefined = "unchecked";
@@ -39,16 +50,26 @@ export class BucketStatus {
   unclearFolders: readonly string[] = [];
   /** Whether the bucket answered this node's last look; undefined before the first. */
   isReachable: boolean | undefined;
-  /** Why the last look or upload failed; empty after a success. */
+  /** Why the last look failed; empty after a success. */
   trouble = "";
-  /** Age of the oldest committed entry that the bucket lacks; 0 on a follower. */
+  /** The work that keeps failing. */
+  readonly failures = new Map<BucketWork, Failure>();
+  /** Age of the oldest committed entry that a restore would lack; 0 on a follower. */
   backupLagMs = 0;
+  /** Why the backup cannot go on without a new checkpoint. */
+  flaw: string | undefined;
+  /** How often this node has found that entries or objects of the backup are lost. */
+  backupGaps = 0;
+  /** For how long a checkpoint has been due. */
+  checkpointLateMs = 0;
   /** The earliest time to which a restore can go; 0 while it is not known. */
   restorableFromMs = 0;
   /** Live local bytes above the setting. */
   backlogBytes = 0;
   /** Packs that the state names and the last listing lacked. */
   missingPacks = 0;
+  /** Packs that the state names and that cannot be read at once, by storage class. */
+  archivedPacks: ReadonlyMap<string, number> = new Map();
   cacheHits = 0;
   /** Memory of the cache of packs, of rounds, and of backups. */
   cacheBytes = 0;
@@ -68,6 +89,8 @@ export interface BucketHost {
   readonly logger: Logger;
   /** Undefined: no token has a scope. */
   readonly shares?: Shares;
+  /** Resolves after the requests that wait for the main thread. Undefined: at once. */
+  readonly breathe?: () => Promise<void>;
   /** A random number from 0 up to 1. */
   readonly random: () => number;
   /** Draws a writer: 64 random bits as 16 hexadecimal digits. */

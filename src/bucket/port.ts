@@ -3,17 +3,21 @@
 
 /**
  * Why a request failed. `missing`: no such object. `unavailable`: the bucket does not answer, or asks for patience.
- * `denied`: it refuses this node, or does not exist. `damaged`: bytes are not what they must be.
+ * `denied`: it refuses this node, or does not exist. `damaged`: bytes are not what they must be. `archived`: the object is in a
+ * storage class that cannot be read at once.
  */
-export type BucketErrorKind = "missing" | "unavailable" | "denied" | "damaged";
+export type BucketErrorKind = "missing" | "unavailable" | "denied" | "damaged" | "archived";
 
 /** The error of a request to a bucket. Its message names the object, and never a credential. */
 export class BucketError extends Error {
   override readonly name = "BucketError";
   readonly kind: BucketErrorKind;
+  /** The service's own code, or else its status; empty if it gave no answer. */
+  readonly code: string;
 
-  constructor(kind: BucketErrorKind, message: string) {
+  constructor(kind: BucketErrorKind, message: string, code = "") {
     super(message);
+    this.code = code;
     this.kind = kind;
   }
 }
@@ -32,6 +36,8 @@ export interface ByteRange {
 export interface ListedObject {
   readonly key: string;
   readonly bytes: number;
+  /** Its storage class, if that cannot be read at once. */
+  readonly archive?: string;
 }
 
 /** Which objects a listing has. */

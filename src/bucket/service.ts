@@ -6,6 +6,7 @@ import { PackFinder } from "./packs/finder.ts";
 import { PackReader } from "./packs/reader.ts";
 import { Rounds } from "./packs/rounds.ts";
 import type { BucketParts } from "./parts.ts";
+import { Reach } from "./reach.ts";
 
 /** A kind of work with the bucket. */
 export interface Work {
@@ -18,11 +19,16 @@ export interface Work {
 /** Runs the work with the bucket until its log is closed. */
 export class BucketService implements Work {
   readonly #works: readonly Work[];
+  readonly #reach: Reach;
+  readonly #backup: Backup;
 
-  constructor(parts: BucketParts) {
+  constructor(given: BucketParts) {
+    this.#reach = new Reach(given);
+    const parts = { ...given, bucket: this.#reach.bucket };
+    this.#backup = new Backup(parts);
     const finder = new PackFinder(parts);
     this.#works = [
-      new Backup(parts),
+      this.#backup,
       new PackReader(parts, finder),
       new Rounds(parts),
       new PackExpiry(parts, finder),
@@ -31,6 +37,12 @@ export class BucketService implements Work {
 
   tick(): void {
     for (const work of this.#works) work.tick();
+    this.#reach.tick();
+  }
+
+  /** Uploads the applied entries without waiting for the interval. The result tells whether nothing is left to wait for. */
+  flush(): () => boolean {
+    return this.#backup.flush();
   }
 
   close(): void {

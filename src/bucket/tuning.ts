@@ -5,13 +5,13 @@ export interface BucketTuning {
   /** The pause after a failed request doubles between these. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
-  /** A leader that writes looks this often for signs of another writer, and every node whether the bucket answers. */
+  /** A leader that writes looks this often for signs of another writer. A follower holds its log this long without a report. */
   readonly lookMs: number;
   /** The pause before the next look at a bucket that did not answer. */
   readonly probeAgainMs: number;
   /** With more claims in the log, a leader drops those before its own. While the bucket is away, up to eight times as many gather. */
   readonly claimsKept: number;
-  /** The pause between deletions of old objects. */
+  /** The pause between deletions of old objects, and between the looks of an idle node. */
   readonly sweepMs: number;
   /** Uncompressed bytes of entries at which a log object is uploaded early. */
   readonly logObjectBytes: number;

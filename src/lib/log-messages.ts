@@ -6,7 +6,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   backup_ended_early: "A backup ended before all its data was sent",
   backup_failed: "A backup failed",
   backup_finished: "Finished sending a backup",
-  backup_gap: "Entries were reclaimed before they reached the bucket: taking a checkpoint",
+  backup_gap: "The backup in the bucket lacks entries: taking a checkpoint",
   backup_started: "Started sending a backup",
   backup_upload_failed: "Cannot upload the log to the bucket: trying again",
   base_rebuilt: "The state snapshot is damaged: rebuilding the state from the log",
@@ -17,6 +17,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
     "The bucket cannot tell this cluster from a copy of it, so nothing is deleted there. Run ayder claim on the original",
   bucket_owner_unclear:
     "These folders were taken over by version 0.3.0, and one may only be borrowed. Nothing is deleted in them until ayder claim names their owners",
+  bucket_check_failed: "Cannot check the objects in the bucket: trying again",
+  bucket_credentials_failed: "Cannot renew the credentials for the bucket: trying again",
   bucket_diverged:
     "A copy of this cluster has written to the bucket: uploads and deletions have stopped",
   bucket_foreign:
@@ -30,6 +32,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   certificate_expires: "A TLS certificate expires soon",
   certificate_renewed: "Loaded a new TLS certificate",
   checkpoint_failed: "Cannot store a checkpoint in the bucket: trying again",
+  checkpoint_lost: "The bucket has lost its newest checkpoint, or a part of it: taking another",
   checkpoint_stored: "Stored a checkpoint in the bucket",
   cluster_founded: "Founded a new cluster",
   compaction_point_restored:
@@ -79,6 +82,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   other_node_list: "Cannot form a cluster with a peer whose RF_HA_NODES differs",
   pack_failed: "Cannot move records to the bucket: they stay on the disk for now",
   pack_stored: "Moved old records of a topic to the bucket",
+  packs_archived: "Packs are in a storage class that cannot be read at once",
   packs_missing: "The bucket lacks packs: their records cannot be read",
   peer_connected: "A peer has connected",
   peer_disconnected: "A peer has disconnected",

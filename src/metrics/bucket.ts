@@ -22,8 +22,35 @@ export function bucketMetrics(bucket: BucketSources | undefined): Metric[] {
   return [
     gauges(
       "ayder_bucket_backup_lag_seconds",
-      "Age of the oldest committed entry that the bucket lacks.",
+      "Age of the oldest committed entry that a restore from the bucket would lack.",
       one(({ backupLagMs }) => backupLagMs / 1000),
+    ),
+    gauges(
+      "ayder_bucket_backup_broken",
+      "1: the backup cannot go on until a checkpoint is complete.",
+      one(({ flaw }) => Number(flaw !== undefined)),
+    ),
+    counters(
+      "ayder_bucket_backup_gaps_total",
+      "Times that entries or objects of the backup were found to be lost.",
+      one(({ backupGaps }) => backupGaps),
+    ),
+    gauges(
+      "ayder_bucket_checkpoint_late_seconds",
+      "Time for which a checkpoint has been due.",
+      one(({ checkpointLateMs }) => checkpointLateMs / 1000),
+    ),
+    gauges("ayder_bucket_failing", "1: this work keeps failing, with the service's code.", () =>
+      Array.from(bucket?.status.failures ?? [], ([work, { code }]) => ({
+        value: 1,
+        labels: { work, code },
+      })),
+    ),
+    gauges("ayder_bucket_archived_packs", "Packs that cannot be read at once.", () =>
+      Array.from(bucket?.status.archivedPacks ?? [], ([name, value]) => ({
+        value,
+        labels: { storage_class: name },
+      })),
     ),
     gauges(
       "ayder_bucket_restorable_from_seconds",

@@ -50,6 +50,8 @@ export const FEATURE = {
   scopedIds: 4,
   /** Feature: the log keeps the cluster's claims to its folder in the bucket, and its fence. */
   bucketClaims: 4,
+  /** Feature: the leader tells its followers how far the backup is (the control message `uploaded`). */
+  uploadReports: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -1,6 +1,6 @@
 // The problems that a node finds in its work with a bucket.
 
-import type { BucketSettings, BucketStatus } from "../bucket/mod.ts";
+import type { BucketSettings, BucketStatus, BucketWork } from "../bucket/mod.ts";
 import type { Problem } from "../model/vitals.ts";
 import { counted, problem, size } from "./problems.ts";
 
@@ -12,6 +12,8 @@ export interface BucketFacts {
 
 /** A backup is late after its interval and this time. */
 const UPLOAD_MS_MAX = 50_000;
+/** A checkpoint of a terabyte takes less than this at the default rate. */
+const CHECKPOINT_MS_MAX = 6 * 3_600_000;
 /** Records move in rounds, so a backlog below this is usual. */
 const BACKLOG_BYTES_MIN = 2 ** 30;
 
@@ -21,13 +23,24 @@ const FENCES = {
   inherited: "a restored cluster has taken it over",
 };
 
+const WORKS = {
+  upload: ["bucket_upload_failing", "upload the log"],
+  checkpoint: ["bucket_upload_failing", "store a checkpoint"],
+  pack: ["bucket_upload_failing", "move old records"],
+  delete: ["bucket_upkeep_failing", "delete old objects"],
+  check: ["bucket_upkeep_failing", "check the backup"],
+  listing: ["bucket_upkeep_failing", "check the packs"],
+  credentials: ["bucket_credentials_failing", "renew its credentials"],
+} as const satisfies Record<BucketWork, unknown>;
+
 /** The problems of a node's bucket. */
 export function* problemsOfBucket(
   node: string,
   { status, settings }: BucketFacts,
 ): Iterable<Problem> {
   const { fence, backupLagMs, missingPacks, backlogBytes } = status;
-  if (fence !== undefined && fence !== "unchecked")
+  const isFenced = fence !== undefined && fence !== "unchecked";
+  if (isFenced)
     yield problem(
       "bucket_fenced",
       { node },
@@ -50,6 +63,30 @@ export function* problemsOfBucket(
       "bucket_unreachable",
       { node },
       `Node ${node} cannot use the bucket. ${status.trouble}`.trim(),
+    );
+  for (const [work, { message }] of status.failures) {
+    const [code, what] = WORKS[work];
+    // All work fails then, for the reason above.
+    if (work !== "credentials" && (isFenced || status.isReachable === false)) continue;
+    yield problem(code, { node }, `Node ${node} cannot ${what}. ${message}`);
+  }
+  if (status.flaw !== undefined && backupLagMs > settings.intervalMs)
+    yield problem(
+      "backup_broken",
+      { node },
+      `The backup in the bucket waits for a checkpoint, because ${status.flaw}.`,
+    );
+  if (status.checkpointLateMs > CHECKPOINT_MS_MAX)
+    yield problem(
+      "checkpoint_late",
+      { node },
+      `A checkpoint has been due for ${counted(Math.round(status.checkpointLateMs / 3_600_000), "hour")}.`,
+    );
+  for (const [name, count] of status.archivedPacks)
+    yield problem(
+      "packs_archived",
+      { node },
+      `The bucket has ${counted(count, "pack")} in the storage class ${name}, which cannot be read at once.`,
     );
   if (backupLagMs > settings.intervalMs + UPLOAD_MS_MAX)
     yield problem(

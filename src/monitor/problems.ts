@@ -33,6 +33,12 @@ export const KINDS = {
   bucket_owner_unclear: ["warning", "operating/bucket#two-clusters-one-bucket"],
   bucket_fenced: ["critical", "operating/bucket#two-clusters-one-bucket"],
   backup_late: ["warning", "operating/bucket#when-the-bucket-fails"],
+  backup_broken: ["critical", "operating/bucket#when-the-bucket-fails"],
+  checkpoint_late: ["warning", "operating/bucket#when-the-bucket-fails"],
+  bucket_upload_failing: ["critical", "operating/bucket#when-the-bucket-fails"],
+  bucket_upkeep_failing: ["warning", "operating/bucket#when-the-bucket-fails"],
+  bucket_credentials_failing: ["warning", "operating/bucket#when-the-bucket-fails"],
+  packs_archived: ["critical", "operating/bucket#when-the-bucket-fails"],
   bucket_backlog: ["warning", "operating/bucket#when-the-bucket-fails"],
   packs_missing: ["critical", "operating/bucket#what-cannot-be-undone"],
 } as const;

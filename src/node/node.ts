@@ -41,6 +41,7 @@ export interface LiveNode {
 /** Work that lasts as long as one open log. */
 interface Companion {
   tick(): void;
+  flush(): () => boolean;
   close(): void;
 }
 
@@ -173,6 +174,11 @@ export class Node {
     if (this.isOpening) this.turn();
     else this.#live?.replica.tick();
     this.#bucket?.tick();
+  }
+
+  /** Has a leader upload its applied entries at once. The result tells whether nothing is left to wait for. */
+  flushBucket(): () => boolean {
+    return this.#bucket?.flush() ?? (() => true);
   }
 
   #closeBucket(): void {

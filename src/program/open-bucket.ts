@@ -1,6 +1,6 @@
 // Connects a node to its bucket. Without one, none of that code is loaded.
 
-import type { BucketStatus } from "../bucket/mod.ts";
+import type { BucketStatus, Failure } from "../bucket/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { NodeOptions } from "../node/mod.ts";
@@ -21,13 +21,22 @@ export async function openBucket(
 ): Promise<OpenBucket | undefined> {
   if (settings === undefined) return undefined;
   const [work, s3] = await Promise.all([import("../bucket/mod.ts"), import("../s3/mod.ts")]);
+  const status = new work.BucketStatus();
+  const log = logger.component("bucket");
+  const onRenewal = (failure: Failure | undefined): void => {
+    if (failure !== undefined && !status.failures.has("credentials"))
+      log.warn("bucket_credentials_failed", { why: failure.message });
+    if (failure === undefined) status.failures.delete("credentials");
+    else status.failures.set("credentials", failure);
+  };
   const host = {
-    bucket: new s3.WorkerBucket(settings.access),
+    bucket: new s3.WorkerBucket(settings.access, onRenewal),
     zstd: s3.ZSTD,
     settings,
     tuning: work.BUCKET_TUNING,
-    status: new work.BucketStatus(),
-    logger: logger.component("bucket"),
+    status,
+    logger: log,
+    breathe: (): Promise<void> => new Promise((resolve) => setImmediate(resolve)),
     random: Math.random,
     writer: (): string => crypto.getRandomValues(new Uint8Array(8)).toHex(),
     fail: (error: unknown): void => die(logger, error),
@@ -35,7 +44,7 @@ export async function openBucket(
   return {
     start: (live) =>
       new work.BucketService({ ...host, ...live, shares: live.broker.controls.shares }),
-    status: host.status,
+    status,
     counts: host.bucket,
   };
 }

@@ -10,6 +10,13 @@ import type { NodeParts } from "./node-options.ts";
 /** On shutdown, the maximum milliseconds to wait for accepted writes to reach the disk, and the polling interval of that wait. */
 const STOP_DRAIN_MS = 5000;
 const STOP_POLL_MS = 5;
+/** The maximum milliseconds to wait for each of the two last uploads to the bucket. */
+const STOP_UPLOAD_MS = 4000;
+
+async function waitFor(isDone: () => boolean, waitMsMax: number): Promise<void> {
+  const untilMs = performance.now() + waitMsMax;
+  while (!isDone() && performance.now() < untilMs) await Bun.sleep(STOP_POLL_MS);
+}
 
 /** The components of a running node, which shutdown must close. */
 interface RunningParts extends NodeParts {
@@ -27,13 +34,16 @@ export async function stopNode(
   signal: string,
 ): Promise<void> {
   logger.info("stopping", { signal });
-  // Leadership is handed over first: readers may take seconds to finish, and the cluster must accept writes meanwhile.
+  // The next leader may be stopped too, or lack the bucket. Writes go on meanwhile.
+  await waitFor(node.flushBucket(), STOP_UPLOAD_MS);
+  // Leadership is handed over early: readers may take seconds to finish, and the cluster must accept writes meanwhile.
   await node.live?.replica.transfers.handOverNow();
   await serving.stop(listeners);
+  // A node that still leads has nobody to leave its last writes to.
+  await waitFor(node.flushBucket(), STOP_UPLOAD_MS);
   node.stop();
   // Wait for pending writes only up to a deadline: writes stuck on a full disk were never acknowledged, and must not block shutdown.
-  const drainUntil = performance.now() + STOP_DRAIN_MS;
-  while (!node.isIdle && performance.now() < drainUntil) await Bun.sleep(STOP_POLL_MS);
+  await waitFor(() => node.isIdle, STOP_DRAIN_MS);
   trace.pause(true);
   clearInterval(tick);
   const replica = node.live?.replica;

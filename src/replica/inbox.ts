@@ -14,7 +14,7 @@ import type { Incarnations } from "./incarnations.ts";
 import type { Intake } from "./intake.ts";
 import type { LogClock } from "./log-clock.ts";
 import type { Members } from "./members.ts";
-import { decodePeer } from "./peer-codec.ts";
+import { decodePeer, type UploadReport } from "./peer-codec.ts";
 import type { PeerHello } from "./ports.ts";
 import type { Transfers } from "./transfers.ts";
 import type { Writes } from "./writes.ts";
@@ -29,6 +29,7 @@ interface Receivers {
   readonly healing: Healing;
   readonly compaction: Compaction;
   readonly peerVitals: Map<string, Vitals>;
+  uploadReport: UploadReport | undefined;
   readonly events: {
     readonly advertised: (nodeId: string, address: KafkaAddress) => void;
     readonly relayed: (nodeId: string, message: RelayMessage) => void;
@@ -90,6 +91,8 @@ export class Inbox {
     if (from.clusterId !== self.clusterId) return;
     if (peer.kind === "control") {
       if (peer.control.kind === "full") transfers.notePeerDiskFull(from.nodeId);
+      if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
+        this.#to.uploadReport = peer.control;
       if (peer.control.kind === "topicsWanted")
         this.#to.events.topicsWanted(peer.control.names, peer.control.partitions);
       if (peer.control.kind === "kafkaRequest" || peer.control.kind === "kafkaReply")

@@ -31,6 +31,13 @@ export interface ListPiece {
   readonly text: string;
 }
 
+/** The leader's backup needs no entry up to `index`, and a restore has all entries before the time `lackingMs`. From level 4 on. */
+export interface UploadReport {
+  readonly kind: "uploaded";
+  readonly index: number;
+  readonly lackingMs: number;
+}
+
 /** Control messages between nodes: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
 export type ControlMessage =
   /** A node without a cluster reports its configured node list to its peers. */
@@ -83,6 +90,7 @@ export type ControlMessage =
       readonly partitions: number;
     }
   | RelayMessage
+  | UploadReport
   /** The sender's condition, about once a second. Sent only from feature level 3 on. */
   | { readonly kind: "vitals"; readonly vitals: Vitals }
   /** The leader's question about pairs of partition key and offset, and the keys that are clean (`clean-scan.ts`). From level 3 on. */
@@ -237,6 +245,7 @@ type Said = {
     | "membership"
     | "index"
     | "lastIndex"
+    | "lackingMs"
     | "offer"
     | "list"
     | "length"
@@ -318,6 +327,10 @@ function readControl(said: Said): ControlMessage | undefined {
     case "lacksTombstones":
     case "position":
       return isCount(index) ? { kind, index } : undefined;
+    case "uploaded":
+      return isCount(index) && isCount(said.lackingMs)
+        ? { kind, index, lackingMs: said.lackingMs }
+        : undefined;
     case "wentBack": {
       const { incarnation } = said;
       return isCount(index) && typeof incarnation === "string"

@@ -38,6 +38,7 @@ import { MemberHolds } from "./member-holds.ts";
 import { Members } from "./members.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { PartitionOffsets } from "./partition-offsets.ts";
+import type { UploadReport } from "./peer-codec.ts";
 import type { Clock, PeerHello } from "./ports.ts";
 import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
@@ -103,6 +104,8 @@ export class Replica {
   readonly readers = new WaitingReaders();
   /** The latest report of each peer, until the monitor takes it. */
   readonly peerVitals = new Map<string, Vitals>();
+  /** The leader's latest report of its backup, until the work with the bucket takes it. */
+  uploadReport: UploadReport | undefined;
   /** Number of log entries that were replayed at start-up, for log messages and metrics. */
   readonly replayedEntries: number;
   /** Number of elections that this node has won. */

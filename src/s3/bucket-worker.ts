@@ -1,7 +1,13 @@
 // The thread that talks to the bucket: hashing, TLS and copying large bodies would hold up a node's main thread.
 
 import { BucketError } from "../bucket/mod.ts";
-import { type FromWorker, type Order, type ToWorker, transferOf } from "./messages.ts";
+import {
+  type FromWorker,
+  type Order,
+  type Renewal,
+  type ToWorker,
+  transferOf,
+} from "./messages.ts";
 import { S3Bucket } from "./s3-bucket.ts";
 
 declare const self: Worker;
@@ -17,15 +23,18 @@ async function run(order: Order): Promise<FromWorker["value"]> {
 
 self.onmessage = ({ data }: MessageEvent<ToWorker>): void => {
   if ("access" in data) {
-    bucket = new S3Bucket(data.access);
+    bucket = new S3Bucket(data.access, (renewal) =>
+      self.postMessage({ renewal } satisfies Renewal),
+    );
     return;
   }
   const { id, order } = data;
   run(order).then(
     (value) => self.postMessage({ id, value } satisfies FromWorker, transferOf(value)),
     (error: Error) => {
-      const kind = error instanceof BucketError ? error.kind : "unavailable";
-      self.postMessage({ id, failure: { kind, message: error.message } } satisfies FromWorker);
+      const { kind, message, code } =
+        error instanceof BucketError ? error : new BucketError("unavailable", error.message);
+      self.postMessage({ id, failure: { kind, message, code } } satisfies FromWorker);
     },
   );
 };

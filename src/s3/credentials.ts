@@ -1,10 +1,10 @@
 // Gets the credentials of a bucket from the one source that the operator has named, and renews them. No error repeats them.
 
 import { readFile } from "node:fs/promises";
-import { BucketError } from "../bucket/mod.ts";
+import { BucketError, type Failure } from "../bucket/mod.ts";
 import type { CredentialSource } from "../config/mod.ts";
 import { lenientText } from "../lib/user-text.ts";
-import { xmlOf } from "./xml.ts";
+import { nameOf, xmlOf } from "./xml.ts";
 
 const TIMEOUT_MS = 5000;
 /** Milliseconds after which a file is read again, and a failed renewal is tried again. */
@@ -18,6 +18,9 @@ export interface Keys {
   readonly sessionToken?: string;
 }
 
+/** Gets the outcome of each renewal: undefined for a success. */
+export type OnRenewal = (failure: Failure | undefined) => void;
+
 interface Issued {
   readonly keys: Keys;
   readonly lifeMs: number;
@@ -29,8 +32,12 @@ async function textOf(url: string, init: RequestInit = {}): Promise<string> {
     redirect: "manual",
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
-  if (!reply.ok) throw new Error(`${new URL(url).origin} answers ${reply.status}`);
-  return reply.text();
+  const text = await reply.text();
+  if (reply.ok) return text;
+  // STS answers in XML, the agents of containers in JSON.
+  const code = nameOf(/(?:<Code>|"code"\s*:\s*")([^<"]*)/i.exec(text)?.[1]);
+  const said = `${new URL(url).origin} answers ${reply.status} ${code}`.trim();
+  throw new BucketError("denied", said, code || `${reply.status}`);
 }
 
 const fileText = async (path: string): Promise<string> => lenientText(await readFile(path)).trim();
@@ -123,13 +130,15 @@ async function ask(source: CredentialSource): Promise<Issued> {
 /** The current keys of one source. They are renewed at half their life, and stay in use while that fails. */
 export class Credentials {
   readonly #source: CredentialSource;
+  readonly #onRenewal: OnRenewal | undefined;
   #keys: Keys | undefined;
   #renewMs = 0;
   #endMs = 0;
   #renewal: Promise<Keys> | undefined;
 
-  constructor(source: CredentialSource) {
+  constructor(source: CredentialSource, onRenewal?: OnRenewal) {
     this.#source = source;
+    this.#onRenewal = onRenewal;
   }
 
   /** Rejects with `BucketError` if the source has never given keys. */
@@ -148,15 +157,16 @@ export class Credentials {
       this.#keys = keys;
       this.#renewMs = Date.now() + Math.max(AGAIN_MS, lifeMs / 2);
       this.#endMs = Date.now() + lifeMs;
+      this.#onRenewal?.(undefined);
       return keys;
     } catch (error) {
       this.#renewMs = Date.now() + AGAIN_MS;
-      if (this.#keys !== undefined) return this.#keys;
       const why = error instanceof TypeError ? "it cannot be asked" : (error as Error).message;
-      throw new BucketError(
-        "denied",
-        `The source ${this.#source.kind} gives no credentials for the bucket: ${why}`,
-      );
+      const message = `The source ${this.#source.kind} gives no credentials for the bucket: ${why}`;
+      const code = error instanceof BucketError ? error.code : "";
+      this.#onRenewal?.({ message, code });
+      if (this.#keys !== undefined) return this.#keys;
+      throw new BucketError("denied", message, code);
     }
   }
 }

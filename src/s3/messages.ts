@@ -1,6 +1,6 @@
 // The messages between a node's main thread and the thread that talks to the bucket.
 
-import type { BucketErrorKind, ByteRange, Listing, ListOptions } from "../bucket/mod.ts";
+import type { BucketErrorKind, ByteRange, Failure, Listing, ListOptions } from "../bucket/mod.ts";
 import type { BucketAccess } from "../config/mod.ts";
 
 /** A call of the Bucket port. */
@@ -18,7 +18,12 @@ export type ToWorker =
 export interface FromWorker {
   readonly id: number;
   readonly value?: Uint8Array | Listing | undefined;
-  readonly failure?: { readonly kind: BucketErrorKind; readonly message: string };
+  readonly failure?: Failure & { readonly kind: BucketErrorKind };
+}
+
+/** The outcome of a renewal of credentials, which no order waits for. */
+export interface Renewal {
+  readonly renewal: Failure | undefined;
 }
 
 /** What to transfer with bytes, so that they are not copied. */

@@ -11,8 +11,8 @@ import {
 } from "../bucket/mod.ts";
 import { type BucketAccess, readPem } from "../config/mod.ts";
 import { decodeText } from "../lib/bytes.ts";
-import { Credentials } from "./credentials.ts";
-import { xmlOf } from "./xml.ts";
+import { Credentials, type OnRenewal } from "./credentials.ts";
+import { nameOf, xmlOf } from "./xml.ts";
 
 /** A request ends after this time without progress. */
 const STALL_MS = 8000;
@@ -27,6 +27,8 @@ const XML_BYTES_MAX = 4_194_304;
 const OBJECT_BYTES_MAX = 1_073_741_824;
 /** Errors of the service after which the same request may pass, besides the statuses 408, 429 and 5xx. */
 const PASSING = new Set(["BadDigest", "IncompleteBody", "RequestTimeout"]);
+/** The storage classes whose objects must be brought back before a GET. */
+const ARCHIVES = new Set(["GLACIER", "DEEP_ARCHIVE"]);
 
 interface Asked {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -79,18 +81,22 @@ function errorOf(
   body: Uint8Array | undefined,
   { method, what }: Asked,
 ): BucketError {
-  const code =
-    /^\w{1,64}$/.exec(String(xmlOf(decodeText(body ?? new Uint8Array(0)))?.Code ?? ""))?.[0] ?? "";
+  const answer = xmlOf(decodeText(body ?? new Uint8Array(0)));
+  const code = nameOf(answer?.Code);
   const said = `The bucket answers ${method} of ${what} with ${status} ${code}`.trim();
   if (code === "NoSuchKey") return new BucketError("missing", `The bucket has no ${what}`);
-  if (code === "InvalidObjectState")
-    return new BucketError("missing", `${what} is in a storage class that cannot be read at once`);
+  if (code === "InvalidObjectState") {
+    const name = nameOf(answer.StorageClass);
+    const where = name === "" ? "a storage class that" : `the storage class ${name}, which`;
+    return new BucketError("archived", `${what} is in ${where} cannot be read at once`, code);
+  }
   if (status === 416) return new BucketError("damaged", `${what} is shorter than it must be`);
   if (status >= 500 || status === 408 || status === 429 || PASSING.has(code))
-    return new BucketError("unavailable", said);
+    return new BucketError("unavailable", said, code || `${status}`);
   return new BucketError(
     "denied",
     status < 400 ? `${said}: check RF_BUCKET_REGION and RF_BUCKET_ENDPOINT` : said,
+    code || `${status}`,
   );
 }
 
@@ -101,9 +107,9 @@ export class S3Bucket implements Bucket {
   /** The signing keys of a day, which the signer derives once. */
   readonly #cache = new Map<string, ArrayBuffer>();
 
-  constructor(access: BucketAccess) {
+  constructor(access: BucketAccess, onRenewal?: OnRenewal) {
     this.#access = access;
-    this.#credentials = new Credentials(access.credentials);
+    this.#credentials = new Credentials(access.credentials, onRenewal);
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
@@ -165,7 +171,11 @@ export class S3Bucket implements Bucket {
         throw new BucketError("denied", `The answer for ${what} is not that of S3`);
       const objects = [page.Contents ?? []]
         .flat()
-        .map(({ Key, Size }) => ({ key: String(Key).slice(prefix.length), bytes: Number(Size) }));
+        .map(({ Key, Size, StorageClass }) => ({
+          key: String(Key).slice(prefix.length),
+          bytes: Number(Size),
+          ...(ARCHIVES.has(StorageClass) && { archive: StorageClass }),
+        }));
       const folders = [page.CommonPrefixes ?? []]
         .flat()
         .map(({ Prefix }) => String(Prefix).slice(prefix.length));

@@ -8,7 +8,14 @@ import {
   type ListOptions,
 } from "../bucket/mod.ts";
 import type { BucketAccess } from "../config/mod.ts";
-import { type FromWorker, type Order, type ToWorker, transferOf } from "./messages.ts";
+import type { OnRenewal } from "./credentials.ts";
+import {
+  type FromWorker,
+  type Order,
+  type Renewal,
+  type ToWorker,
+  transferOf,
+} from "./messages.ts";
 
 /** A bucket whose requests another thread makes. That thread is started again if it ends. */
 export class WorkerBucket implements Bucket {
@@ -16,12 +23,14 @@ export class WorkerBucket implements Bucket {
   readonly requests = new Map<string, number>();
   readonly bytes = { up: 0, down: 0 };
   readonly #access: BucketAccess;
+  readonly #onRenewal: OnRenewal | undefined;
   readonly #waiting = new Map<number, (outcome: FromWorker) => void>();
   #worker: Worker | undefined;
   #lastId = 0;
 
-  constructor(access: BucketAccess) {
+  constructor(access: BucketAccess, onRenewal?: OnRenewal) {
     this.#access = access;
+    this.#onRenewal = onRenewal;
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
@@ -59,20 +68,21 @@ export class WorkerBucket implements Bucket {
     this.#waiting.delete(id);
     const name = `${order.operation} ${failure?.kind ?? "ok"}`;
     this.requests.set(name, (this.requests.get(name) ?? 0) + 1);
-    if (failure !== undefined) throw new BucketError(failure.kind, failure.message);
+    if (failure !== undefined) throw new BucketError(failure.kind, failure.message, failure.code);
     return value;
   }
 
   #start(): Worker {
     const worker = new Worker(new URL("./bucket-worker.ts", import.meta.url).href);
-    worker.onmessage = ({ data }: MessageEvent<FromWorker>) => this.#waiting.get(data.id)?.(data);
+    worker.onmessage = ({ data }: MessageEvent<FromWorker | Renewal>) =>
+      "id" in data ? this.#waiting.get(data.id)?.(data) : this.#onRenewal?.(data.renewal);
     worker.onerror = (event) => {
       event.preventDefault();
       worker.terminate();
     };
     worker.addEventListener("close", () => {
       this.#worker = undefined;
-      const failure = { kind: "unavailable", message: "The bucket's thread has ended" } as const;
+      const failure = new BucketError("unavailable", "The bucket's thread has ended");
       for (const [id, answer] of this.#waiting) answer({ id, failure });
     });
     worker.postMessage({ access: this.#access } satisfies ToWorker);

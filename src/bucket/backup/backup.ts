@@ -1,33 +1,34 @@
-// The continuous backup of one open log. While the node leads, it uploads the log and checkpoints and deletes old objects.
-// Every node looks now and then whether the bucket answers.
+// The continuous backup of one open log. While the node leads, it uploads the log and checkpoints, checks them, and deletes
+// old objects.
 
 import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";
 import { fail, type Result } from "../../lib/result.ts";
-import type { Hold } from "../../log/mod.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { Deposed } from "../../replica/mod.ts";
-import { markerKey } from "../layout.ts";
 import type { BucketParts } from "../parts.ts";
-import { BucketError } from "../port.ts";
+import { Audit } from "./audit.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { hasClaims } from "./claims.ts";
 import { Guard } from "./guard.ts";
-import { isPassing, Loops, rhythmOf } from "./loops.ts";
+import { isPassing, Loops } from "./loops.ts";
 import { claimFolder } from "./naming.ts";
+import { Progress } from "./progress.ts";
 import { Shipper } from "./shipper.ts";
 import { Sweeper } from "./sweeper.ts";
 
 /** Starts and ends the backup with this node's terms as the leader. */
 export class Backup {
   readonly #parts: BucketParts;
-  #leading: { readonly lead: Loops; readonly shipper: Shipper } | undefined;
+  readonly #progress: Progress;
+  #leading:
+    | { readonly lead: Loops; readonly shipper: Shipper; readonly checkpoints: Checkpoints }
+    | undefined;
   /** Set while an operator's claim is carried out. */
   #claiming: Loops | undefined;
-  #probeMs = -Infinity;
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
-    parts.replica.log.holds.add(() => this.#holds());
+    this.#progress = new Progress(parts);
     parts.broker.backups.claimBucket = (request) => this.#claim(request);
   }
 
@@ -49,23 +50,31 @@ export class Backup {
     }
   }
 
-  /** The entries that wait for their upload. A leader that is fenced uploads none. */
-  #holds(): readonly Hold[] {
-    const { replica, status } = this.#parts;
-    const isFenced = status.fence !== undefined && status.fence !== "unchecked";
-    if (replica.raft.role !== "leader" || isFenced) return [];
-    const shipped = this.#leading?.shipper.shipped ?? 0;
-    return [{ holder: "bucket", index: shipped === 0 ? 0 : shipped + 1 }];
-  }
-
   tick(): void {
     const { replica, status } = this.#parts;
     if (this.#leading?.lead.isOver) this.#endLead();
+    if (this.#leading === undefined) this.#progress.follow();
     if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
       this.#lead();
-    status.backupLagMs = this.#leading?.shipper.lagMs() ?? 0;
-    this.#leading?.lead.tick();
-    if (replica.clock.monotonicMs() >= this.#probeMs) this.#probe().catch(this.#parts.fail);
+    if (this.#leading === undefined) return;
+    const { lead, shipper, checkpoints } = this.#leading;
+    const nowMs = replica.time.now();
+    const lackingMs = Math.min(nowMs, shipper.lackingMs);
+    this.#progress.lead(shipper.shipped, lackingMs);
+    status.backupLagMs = nowMs - lackingMs;
+    status.flaw = shipper.flaw?.why;
+    status.checkpointLateMs = checkpoints.lateMs;
+    lead.tick();
+  }
+
+  /** See `BucketService.flush`. */
+  flush(): () => boolean {
+    const { replica, status } = this.#parts;
+    if (this.#leading === undefined) return () => true;
+    const { lead, shipper } = this.#leading;
+    shipper.wantedIndex = replica.appliedIndex;
+    return () =>
+      lead.isOver || shipper.shipped >= shipper.wantedIndex || status.failures.has("upload");
   }
 
   close(): void {
@@ -83,42 +92,28 @@ export class Backup {
     status.isContested = false;
     status.unclearFolders = [];
     status.missingPacks = 0;
+    status.archivedPacks = new Map();
     status.restorableFromMs = 0;
+    status.backupLagMs = 0;
+    status.checkpointLateMs = 0;
+    status.flaw = undefined;
+    for (const work of status.failures.keys())
+      if (work !== "credentials") status.failures.delete(work);
   }
 
   #lead(): void {
     const lead = new Loops(this.#parts);
     const guard = new Guard(lead);
-    const shipper = new Shipper(lead, guard);
-    this.#leading = { lead, shipper };
+    const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
+    const checkpoints = new Checkpoints(lead, guard, shipper);
+    this.#leading = { lead, shipper, checkpoints };
     lead.run(async () => {
-      const found = await lead.persist("backup_upload_failed", () => guard.first());
+      const found = await lead.persist("upload", () => guard.first());
       lead.check();
       shipper.start(found);
-      new Checkpoints(lead, guard, shipper).start(found.done);
+      checkpoints.start(found);
+      new Audit(lead, guard, shipper, checkpoints).start(found);
       new Sweeper(lead, guard).start();
     });
-  }
-
-  async #probe(): Promise<void> {
-    const { bucket, logger, replica, status, tuning } = this.#parts;
-    const { lookMs } = rhythmOf(this.#parts);
-    this.#probeMs = Infinity;
-    try {
-      await bucket.list(markerKey(replica.self.clusterId), { limit: 1 });
-      if (status.isReachable === false) {
-        logger.info("bucket_reachable");
-        status.trouble = "";
-      }
-      status.isReachable = true;
-    } catch (error) {
-      if (!(error instanceof BucketError)) throw error;
-      if (status.isReachable !== false) logger.warn("bucket_unreachable", { why: error.message });
-      status.isReachable = false;
-      status.trouble = error.message;
-    }
-    this.#probeMs =
-      replica.clock.monotonicMs() +
-      (status.isReachable ? lookMs : Math.min(lookMs, tuning.probeAgainMs));
   }
 }

@@ -8,11 +8,12 @@ import type { PackSeries } from "../../model/pack-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
   type CheckpointName,
+  checkpointFolder,
   checkpointKey,
   checkpointsFolder,
   parseCheckpointKey,
 } from "../layout.ts";
-import { type Bucket, BucketError, isMissing, listLevel } from "../port.ts";
+import { type Bucket, BucketError, isMissing, listAll, listLevel } from "../port.ts";
 
 const FORMAT = 1;
 const CHECKSUM_DIGITS = 8;
@@ -58,7 +59,7 @@ export interface Done extends NamedPacks, Partial<Portrait> {
   readonly logFrom: number;
   /** The entries up to this index needed no upload when it began. */
   readonly shipped: number;
-  /** Entries before it that were reclaimed before they were uploaded. */
+  /** Entries before it that were reclaimed before their upload, or whose objects were lost. */
   readonly gap: IndexRange | null;
   /** See `Claims.lineage`. */
   readonly lineage?: string | undefined;
@@ -103,6 +104,33 @@ export async function readDone(
   name: CheckpointName,
 ): Promise<Done | "missing" | "damaged"> {
   const key = checkpointKey(clusterId, name, "done");
+  // Some services answer a GET of an absent key with 403.
+  const { objects } = await bucket.list(key, { limit: 1 });
+  return objects[0]?.key === key ? getDone(bucket, key, name) : "missing";
+}
+
+/** Reads the description of a checkpoint, if it and all parts are there, have their size, and can be read at once. */
+export async function readWholeDone(
+  bucket: Bucket,
+  clusterId: string,
+  name: CheckpointName,
+): Promise<Done | undefined> {
+  const key = checkpointKey(clusterId, name, "done");
+  let [hasDone, bytes] = [false, 0];
+  for await (const listed of listAll(bucket, checkpointFolder(clusterId, name))) {
+    if (listed.archive !== undefined) return undefined;
+    if (listed.key === key) hasDone = true;
+    else bytes += listed.bytes;
+  }
+  const done = hasDone ? await getDone(bucket, key, name) : "missing";
+  return typeof done !== "string" && done.bytes === bytes ? done : undefined;
+}
+
+async function getDone(
+  bucket: Bucket,
+  key: string,
+  name: CheckpointName,
+): Promise<Done | "missing" | "damaged"> {
   // The first damage may have happened on the way.
   for (let tries = 0; tries < 2; tries++) {
     const bytes = await bucket.get(key).catch((error: unknown) => {

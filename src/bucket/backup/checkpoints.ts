@@ -1,12 +1,12 @@
 // Uploads checkpoints: the stream of an ordinary backup in parts, then its description.
 
 import type { BackupStream } from "../../broker/mod.ts";
-import { Backoff } from "../backoff.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
 import { type Done, encodeDone, packsOf, portraitOf } from "./catalog.ts";
+import type { Found } from "./chain.ts";
 import { claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
-import { isPassing, type Loops, NotNow, rhythmOf } from "./loops.ts";
+import { type Loops, NotNow, rhythmOf, STEP_BYTES } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
 
 /** The checkpoints of one term. */
@@ -15,6 +15,8 @@ export class Checkpoints {
   readonly #guard: Guard;
   readonly #shipper: Shipper;
   #newest: Pick<Done, "applied" | "takenMs" | "bytes"> | undefined;
+  /** The time of the log since which a checkpoint is due. */
+  #dueMs = Infinity;
 
   constructor(lead: Loops, guard: Guard, shipper: Shipper) {
     this.#lead = lead;
@@ -22,14 +24,28 @@ export class Checkpoints {
     this.#shipper = shipper;
   }
 
-  /** Takes a checkpoint whenever one is due. @param newest The newest checkpoint in the bucket. */
-  start(newest: Done | undefined): void {
+  /** The last entry of the newest checkpoint. */
+  get index(): number {
+    return this.#newest?.applied.index ?? 0;
+  }
+
+  /** For how long a checkpoint has been due. */
+  get lateMs(): number {
+    return Math.max(0, this.#lead.parts.replica.time.now() - this.#dueMs);
+  }
+
+  /** Takes a checkpoint whenever one is due. */
+  start({ done, changedMs = Infinity }: Found): void {
     const lead = this.#lead;
-    this.#newest = newest;
+    this.#newest = done;
+    // Earlier leaders may have tried in vain.
+    this.#dueMs = Math.max((done?.takenMs ?? 0) + rhythmOf(lead.parts).checkpointMs, changedMs);
     lead.run(async () => {
       for (;;) {
         await lead.until(() => this.#isDue());
-        await lead.persist("checkpoint_failed", () => this.#take());
+        this.#dueMs = Math.min(this.#dueMs, lead.parts.replica.time.now());
+        await lead.persist("checkpoint", () => this.#take());
+        this.#dueMs = Infinity;
       }
     });
   }
@@ -38,7 +54,7 @@ export class Checkpoints {
     const { parts } = this.#lead;
     const { replica, tuning } = parts;
     const newest = this.#newest;
-    if (newest === undefined || this.#shipper.gap !== undefined) return true;
+    if (newest === undefined || this.#shipper.flaw !== undefined) return true;
     if (replica.appliedIndex <= newest.applied.index) return false;
     const logBytes = this.#shipper.bytes;
     if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
@@ -57,14 +73,14 @@ export class Checkpoints {
     if (!opened.ok) throw new NotNow(opened.error.message);
     const stream = opened.value;
     lead.onEnd = stream.close;
-    const { gap, logFrom, shipped, bytes: logBytes } = this.#shipper;
+    const { flaw, logFrom, shipped, bytes: logBytes } = this.#shipper;
     const applied = replica.appliedChain;
     const moment = {
       applied,
       takenMs: replica.time.now(),
       logFrom,
       shipped,
-      gap: gap ?? null,
+      gap: flaw?.gap ?? null,
       lineage: claimsOf(replica).lineage,
       ...packsOf(replica.state),
       ...portraitOf(replica),
@@ -77,7 +93,8 @@ export class Checkpoints {
       await this.#put(checkpointKey(lead.clusterId, name, "done"), encodeDone(done));
       this.#newest = done;
       this.#shipper.bytes -= logBytes;
-      if (this.#shipper.gap === gap) this.#shipper.gap = undefined;
+      if (this.#shipper.flaw === flaw) this.#shipper.flaw = undefined;
+      else if (this.#shipper.flaw) this.#shipper.flaw.sinceMs = done.takenMs;
       status.restorableFromMs ||= applied.timestampMs;
       logger.info("checkpoint_stored", { index: applied.index, bytes: done.bytes });
     } finally {
@@ -111,10 +128,11 @@ export class Checkpoints {
       return { parts, bytes };
     } catch (error) {
       // Damage on a single node fails every attempt, and no horizon would ever pass their parts.
-      if (stream.damage() !== undefined) {
+      const damage = stream.damage();
+      if (damage !== undefined) {
         while (parts > 0) await this.#guard.delete(keyOf(--parts));
-        const untilMs = lead.nowMs + (stream.repairsDamage ? 0 : rhythmOf(lead.parts).sweepMs);
-        await lead.until(() => lead.nowMs >= untilMs);
+        lead.parts.status.failures.set("checkpoint", { message: damage.message, code: "" });
+        await lead.sleep(stream.repairsDamage ? 0 : rhythmOf(lead.parts).sweepMs);
       }
       throw error;
     }
@@ -147,18 +165,19 @@ export class Checkpoints {
   }
 
   /** Uploads an object, and repeats that for a while. A checkpoint holds files open, so it cannot wait for ever. */
-  async #put(key: string, bytes: Uint8Array): Promise<void> {
+  #put(key: string, bytes: Uint8Array): Promise<void> {
     const lead = this.#lead;
-    const untilMs = lead.nowMs + lead.parts.tuning.checkpointStallMs;
-    for (const backoff = new Backoff(lead.parts); ; ) {
-      try {
-        await this.#guard.permit();
-        return await lead.bucket.put(key, bytes.slice());
-      } catch (error) {
-        if (!isPassing(error) || lead.nowMs >= untilMs) throw error;
+    const upload = async (): Promise<void> => {
+      // The bucket takes the bytes away.
+      const copy = new Uint8Array(bytes.length);
+      for (let at = 0; at < bytes.length; at += STEP_BYTES) {
+        copy.set(bytes.subarray(at, at + STEP_BYTES), at);
+        await lead.breathe();
       }
-      backoff.failed();
-      await lead.until(() => backoff.isOver);
-    }
+      await this.#guard.permit();
+      await lead.bucket.put(key, copy);
+    };
+    const untilMs = lead.nowMs + lead.parts.tuning.checkpointStallMs;
+    return lead.persist("checkpoint", upload, { untilMs });
   }
 }

@@ -2,8 +2,7 @@
 // the leader compares the claims and the newest objects with its own log. If it cannot tell which of two copies is the original,
 // it contests the folder, and neither deletes anything until an operator names one.
 
-import { encodeText, viewOf } from "../../lib/bytes.ts";
-import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
+import { encodeText } from "../../lib/bytes.ts";
 import {
   claimKey,
   contestKey,
@@ -15,7 +14,7 @@ import {
 import type { Fence } from "../parts.ts";
 import { listAll } from "../port.ts";
 import { foldersOf, packsOf } from "./catalog.ts";
-import { type Found, findEnd } from "./chain.ts";
+import { type Found, findEnd, readHeader } from "./chain.ts";
 import {
   changeClaims,
   claimsOf,
@@ -48,6 +47,8 @@ export class Guard {
   readonly uploaded = new Set<string>();
   /** What the last look has seen. */
   signs: Signs | undefined;
+  /** What the first look has found, even if it could not write its claim. */
+  found: Found | undefined;
   readonly #lead: Loops;
   /** The next look lists the log objects after this key. */
   #after: string | undefined;
@@ -67,6 +68,7 @@ export class Guard {
     if (!this.#hasDrawn) await drawClaim(lead);
     this.#hasDrawn = true;
     const found = await findEnd(lead);
+    this.found = found;
     // A claim is in the bucket before its leader's objects, so it is listed after them.
     const signs = await this.#lookAtSigns();
     const ends = endsOf(found);
@@ -161,20 +163,9 @@ export class Guard {
     if (index > replica.appliedIndex) await lead.confirm();
     if (index > replica.appliedIndex) return "differs";
     lead.check();
-    const { entries, segments } = replica.log;
-    if (index < segments.compacted.index) return "unknown";
-    let own = segments.compacted.checksum;
-    if (index > segments.compacted.index) {
-      const span = await entries.read(index, index, 1);
-      const [slice] = span.slices;
-      const header = newEntryHeader();
-      const isRead =
-        slice !== undefined && readEntryHeader(viewOf(slice.bytes), slice.start, header);
-      entries.release(span);
-      if (!isRead || header.index !== index)
-        throw new NotNow(`Entry ${index} was moved while it was read`);
-      own = header.checksum;
-    }
+    const { compacted } = replica.log.segments;
+    if (index < compacted.index) return "unknown";
+    const { checksum: own } = index > compacted.index ? await readHeader(lead, index) : compacted;
     return own === checksum ? "same" : "differs";
   }
 

@@ -4,8 +4,20 @@
 import { DiskFailure } from "../../lib/fatal.ts";
 import { Deposed, type Term } from "../../replica/mod.ts";
 import { Backoff } from "../backoff.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketParts, BucketWork } from "../parts.ts";
 import { type Bucket, BucketError } from "../port.ts";
+
+/** The main thread copies this many bytes between two pauses. */
+export const STEP_BYTES = 1 << 20;
+
+/** The log event of the first failure of each kind of work. */
+const EVENTS = {
+  upload: "backup_upload_failed",
+  checkpoint: "checkpoint_failed",
+  delete: "bucket_sweep_failed",
+  check: "bucket_check_failed",
+  listing: "bucket_check_failed",
+} as const satisfies Partial<Record<BucketWork, string>>;
 
 /** A reason outside the bucket to try again later. */
 export class NotNow extends Error {}
@@ -84,6 +96,17 @@ export class Loops {
     return this.during(() => new Promise((wake) => this.#waiting.set(wake, isDue)));
   }
 
+  /** Waits for a time. */
+  sleep(pauseMs: number): Promise<void> {
+    const untilMs = this.nowMs + pauseMs;
+    return this.until(() => this.nowMs >= untilMs);
+  }
+
+  /** Lets the node serve requests between two steps of long work. */
+  breathe(): Promise<void> {
+    return this.during(async () => this.parts.breathe?.());
+  }
+
   /** Waits until this node has applied every entry that any leader had committed before the call. */
   confirm(): Promise<void> {
     return this.during(
@@ -101,22 +124,29 @@ export class Loops {
     });
   }
 
-  /** Repeats an operation, with growing pauses, until it succeeds. Logs the first failure as `event`. */
-  async persist<T>(event: string, act: () => Promise<T>): Promise<T> {
-    const { logger, status } = this.parts;
-    const backoff = new Backoff(this.parts);
-    for (let trouble: string | undefined; ; ) {
+  /**
+   * Repeats an operation, with growing pauses, until it succeeds. Logs its first failure, and reports it while it keeps failing.
+   * @param restMs A further pause while it keeps failing, for work that is costly and can wait.
+   * @param untilMs When to give up, and reject.
+   */
+  async persist<T>(
+    work: keyof typeof EVENTS,
+    act: () => Promise<T>,
+    { restMs = 0, untilMs = Infinity } = {},
+  ): Promise<T> {
+    const backoff = new Backoff(this.parts, work);
+    for (let isFirst = true; ; isFirst = false) {
       try {
         const outcome = await act();
-        if (status.trouble === trouble) status.trouble = "";
+        backoff.succeeded();
         return outcome;
       } catch (error) {
-        if (!isPassing(error)) throw error;
-        if (trouble === undefined) logger.warn(event, { why: error.message });
-        trouble = error.message;
-        status.trouble = trouble;
+        if (!isPassing(error) || this.nowMs >= untilMs) throw error;
+        if (isFirst) this.parts.logger.warn(EVENTS[work], { why: error.message });
+        this.check();
+        backoff.failed(error);
       }
-      backoff.failed();
+      if (backoff.isFailing && restMs > 0) await this.sleep(restMs);
       await this.until(() => backoff.isOver);
     }
   }

@@ -34,11 +34,14 @@ export interface MissingPacks {
   readonly count: number;
   /** The keys of the first of them. */
   readonly keys: readonly string[];
+  /** The number of those that are there but cannot be read at once, by storage class. */
+  readonly archived: ReadonlyMap<string, number>;
 }
 
 /** Lists every folder that a state names, and finds the packs that are not there. */
 export async function findMissingPacks(bucket: Bucket, named: NamedPacks): Promise<MissingPacks> {
   const keys: string[] = [];
+  const archived = new Map<string, number>();
   let count = 0;
   for (const folder of foldersOf(named)) {
     // Both sequences are in the order of the keys.
@@ -46,12 +49,16 @@ export async function findMissingPacks(bucket: Bucket, named: NamedPacks): Promi
     let listed = await listing.next();
     for (const key of keysIn(named, folder)) {
       while (!listed.done && listed.value.key < key) listed = await listing.next();
-      if (listed.value?.key === key) continue;
+      if (listed.value?.key === key) {
+        const { archive } = listed.value;
+        if (archive !== undefined) archived.set(archive, (archived.get(archive) ?? 0) + 1);
+        continue;
+      }
       count += 1;
       if (keys.length < NAMED_MAX) keys.push(key);
     }
   }
-  return { count, keys };
+  return { count, keys, archived };
 }
 
 function* keysIn({ topics }: NamedPacks, folder: string): Generator<string> {

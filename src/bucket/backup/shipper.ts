@@ -6,11 +6,19 @@ import { type LogName, logKey } from "../layout.ts";
 import type { IndexRange } from "./catalog.ts";
 import type { Found } from "./chain.ts";
 import type { Guard } from "./guard.ts";
-import type { Loops } from "./loops.ts";
+import { type Loops, STEP_BYTES } from "./loops.ts";
 
 /** The name under which the log remembers this reader's position. No node can have it as its id. */
 const READER = "(bucket)";
-const READ_BYTES = 1 << 20;
+
+/** Why a restore cannot reach the newest upload. Only a checkpoint mends that. */
+export interface Flaw {
+  readonly why: string;
+  /** The entries that the log objects lack. */
+  readonly gap: IndexRange | undefined;
+  /** A restore has all entries before this time. */
+  sinceMs: number;
+}
 
 /** The upload of the log in one term. */
 export class Shipper {
@@ -18,44 +26,74 @@ export class Shipper {
   logFrom = 0;
   /** The last entry that needs no upload. */
   shipped = 0;
-  /** Entries that the bucket lacks for ever, and after which it has no checkpoint yet. */
-  gap: IndexRange | undefined;
+  flaw: Flaw | undefined;
+  /** The entries up to this index do not wait for the interval. */
+  wantedIndex = 0;
   /** Bytes of the log since the last checkpoint began. */
   bytes = 0;
   readonly #lead: Loops;
   readonly #guard: Guard;
   /** The time of the oldest entry that waits for its upload. */
   #oldestMs: number | undefined;
+  /** What the node knew of the backup when the term began, until the upload has started. */
+  #inheritedMs: number | undefined;
 
-  constructor(lead: Loops, guard: Guard) {
+  /** @param lackingMs See the getter. */
+  constructor(lead: Loops, guard: Guard, lackingMs: number) {
     this.#lead = lead;
     this.#guard = guard;
+    this.#inheritedMs = lackingMs;
   }
 
-  /** Age of the oldest committed entry that is not uploaded. Must be called at every tick. */
-  lagMs(): number {
-    const { appliedChain, time } = this.#lead.parts.replica;
-    if (appliedChain.index <= this.shipped) return 0;
+  /** A restore has all committed entries before this time; `Infinity` if it lacks none. Must be read at every tick. */
+  get lackingMs(): number {
+    if (this.#inheritedMs !== undefined)
+      return Math.min(this.#inheritedMs, this.#guard.found?.lackingMs ?? Infinity);
+    return Math.min(this.#waitingMs(), this.flaw?.sinceMs ?? Infinity);
+  }
+
+  /** The time of the oldest committed entry that is not uploaded; `Infinity` without one. */
+  #waitingMs(): number {
+    const { appliedChain } = this.#lead.parts.replica;
+    if (appliedChain.index <= this.shipped) return Infinity;
     this.#oldestMs ??= appliedChain.timestampMs;
-    return Math.max(0, time.now() - this.#oldestMs);
+    return this.#oldestMs;
   }
 
   /** Continues after what the bucket has. The entries before the first checkpoint are not needed. */
-  start({ done, newest, shipped, gap, bytes }: Found): void {
+  start(found: Found): void {
     const lead = this.#lead;
-    const { replica, settings } = lead.parts;
-    this.shipped = shipped ?? replica.appliedIndex;
+    const { done, newest, shipped, gap, bytes, lackingMs } = found;
+    this.shipped = shipped ?? lead.parts.replica.appliedIndex;
     this.logFrom = newest?.first ?? this.shipped + 1;
-    this.gap = done && gap;
     this.bytes = bytes;
-    this.#oldestMs = undefined;
+    if (done === undefined)
+      this.flaw = { why: "it has no complete checkpoint", gap, sinceMs: this.lackingMs };
+    else if (gap !== undefined) this.lose(gap, lackingMs);
+    else this.#oldestMs = lackingMs;
+    this.#inheritedMs = undefined;
     lead.run(async () => {
       // The entries that an earlier leader left behind are late already.
-      for (let isDue = true; ; isDue = this.#isDue(settings.intervalMs)) {
-        if (!isDue) await lead.until(() => this.#isDue(settings.intervalMs));
-        await lead.persist("backup_upload_failed", () => this.#ship());
+      for (let isDue = true; ; isDue = this.#isDue()) {
+        if (!isDue) await lead.until(() => this.#isDue());
+        await lead.persist("upload", () => this.#ship());
       }
     });
+  }
+
+  /** Reports that the bucket lacks entries, or else the newest checkpoint. @param sinceMs See `Found.lackingMs`. */
+  lose(lost: IndexRange | undefined, sinceMs: number | undefined): void {
+    const { logger, replica, status } = this.#lead.parts;
+    const { flaw } = this;
+    status.backupGaps += 1;
+    if (lost === undefined) logger.error("checkpoint_lost");
+    else logger.warn("backup_gap", { first_index: lost.first, last_index: lost.last });
+    const gap = lost && { first: flaw?.gap?.first ?? lost.first, last: lost.last };
+    this.flaw = {
+      why: gap ? `it lacks the entries ${gap.first} to ${gap.last}` : "it has lost a checkpoint",
+      gap,
+      sinceMs: Math.min(flaw?.sinceMs ?? Infinity, sinceMs ?? replica.time.now()),
+    };
   }
 
   get #objectBytes(): number {
@@ -63,11 +101,13 @@ export class Shipper {
     return Math.min(tuning.logObjectBytes, Math.ceil(settings.memoryBytes / 16));
   }
 
-  #isDue(intervalMs: number): boolean {
-    const { appliedIndex, log } = this.#lead.parts.replica;
+  #isDue(): boolean {
+    const { replica, settings } = this.#lead.parts;
+    const { appliedIndex, log, time } = replica;
     if (appliedIndex <= this.shipped) return false;
-    if (this.lagMs() >= intervalMs || this.shipped + 1 < log.firstIndex) return true;
-    if (this.shipped < log.holds.wantedIndex) return true;
+    if (time.now() - this.#waitingMs() >= settings.intervalMs) return true;
+    if (this.shipped < Math.max(log.firstIndex - 1, log.holds.wantedIndex, this.wantedIndex))
+      return true;
     // Small segments are reclaimed sooner than an object fills.
     return (
       log.segments.bytesBehind(this.shipped) >= Math.min(this.#objectBytes, log.writeBytesMax / 2)
@@ -107,10 +147,8 @@ export class Shipper {
 
   /** Gives up the entries that were reclaimed before their upload, and all that the next checkpoint contains. */
   #skip(): void {
-    const { logger, replica } = this.#lead.parts;
-    const last = replica.appliedIndex;
-    logger.warn("backup_gap", { first_index: this.shipped + 1, last_index: last });
-    this.gap = { first: this.gap?.first ?? this.shipped + 1, last };
+    const last = this.#lead.parts.replica.appliedIndex;
+    this.lose({ first: this.shipped + 1, last }, this.#waitingMs());
     this.shipped = last;
     this.logFrom = last + 1;
     this.#oldestMs = undefined;
@@ -123,33 +161,35 @@ export class Shipper {
     const { log } = this.#lead.parts.replica;
     const first = this.shipped + 1;
     const objectBytes = this.#objectBytes;
-    let plain = new Uint8Array(Math.min(objectBytes, log.segments.bytesBehind(this.shipped)));
+    // The last entry may pass the limit, and an entry is never split. Spare room usually saves a copy of the whole.
+    const room = Math.min(objectBytes + STEP_BYTES, log.segments.bytesBehind(this.shipped));
+    let plain = new Uint8Array(room);
+    const header = newEntryHeader();
     let length = 0;
     let next = first;
     while (next <= lastIndex && next >= log.firstIndex && length < objectBytes) {
       const reading = log.entries.read(
         next,
         lastIndex,
-        Math.min(READ_BYTES, objectBytes - length),
+        Math.min(STEP_BYTES, objectBytes - length),
         READER,
       );
       const span = reading instanceof Promise ? await reading : reading;
-      // The last entry may pass the limit, and an entry is never split.
       if (length + span.bytes > plain.length)
         plain = new Uint8Array(plain.buffer.transfer(length + span.bytes));
+      let at = length;
       for (const { bytes, start, end } of span.slices) {
         plain.set(bytes.subarray(start, end), length);
         length += end - start;
       }
       log.entries.release(span);
-      this.#lead.check();
+      for (const view = viewOf(plain); at < length; at += header.bytes)
+        readEntryHeader(view, at, header);
+      await this.#lead.breathe();
       if (span.lastIndex < next) break;
       next = span.lastIndex + 1;
     }
     if (length === 0) return undefined;
-    const header = newEntryHeader();
-    const view = viewOf(plain);
-    for (let at = 0; at < length; at += header.bytes) readEntryHeader(view, at, header);
     const name = {
       first,
       last: header.index,

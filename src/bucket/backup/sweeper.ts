@@ -10,13 +10,13 @@ import {
   parseLogKey,
 } from "../layout.ts";
 import { listAll } from "../port.ts";
-import { type Done, listCheckpoints, type NamedPacks, packsOf } from "./catalog.ts";
+import { type Done, listCheckpoints, type NamedPacks } from "./catalog.ts";
 import { readOwnDone } from "./chain.ts";
 import { claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { ownerOf, readHeirs, recordOnlySource } from "./heirs.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
-import { findMissingPacks, judgeBy, listPacks } from "./named-packs.ts";
+import { judgeBy, listPacks } from "./named-packs.ts";
 
 /** The deletions of one term. */
 export class Sweeper {
@@ -34,9 +34,9 @@ export class Sweeper {
     const { lead } = this;
     lead.run(async () => {
       for (;;) {
-        await lead.persist("bucket_sweep_failed", () => this.#sweep());
-        const nextMs = lead.nowMs + rhythmOf(lead.parts).sweepMs;
-        await lead.until(() => lead.nowMs >= nextMs);
+        const { sweepMs } = rhythmOf(lead.parts);
+        await lead.persist("delete", () => this.#sweep(), { restMs: sweepMs / 12 });
+        await lead.sleep(sweepMs);
       }
     });
   }
@@ -61,13 +61,6 @@ export class Sweeper {
       await this.deletePacks(horizon);
       for (const folder of inherited) await this.#sweepInherited(folder, horizon);
     }
-    const { count, keys } = await findMissingPacks(this.lead.bucket, packsOf(parts.replica.state));
-    if (count > 0) {
-      // A newer leader may have deleted them rightly.
-      await this.lead.confirm();
-      parts.logger.error("packs_missing", { count, first: keys[0] });
-    }
-    parts.status.missingPacks = count;
     this.#listed = { atMs: nowMs, index };
   }
 

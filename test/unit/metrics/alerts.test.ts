@@ -83,6 +83,21 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_bucket_backup_lag_seconds: "400" },
     { ayder_bucket_backup_lag_seconds: "10" },
   ],
+  AyderBackupBroken: [{ ayder_bucket_backup_broken: "1" }, { ayder_bucket_backup_broken: "0" }],
+  AyderBackupGap: [
+    { ayder_bucket_backup_gaps_total: "0+1" },
+    { ayder_bucket_backup_gaps_total: "7" },
+  ],
+  AyderCheckpointLate: [
+    { ayder_bucket_checkpoint_late_seconds: "30000" },
+    { ayder_bucket_checkpoint_late_seconds: "1800" },
+  ],
+  AyderBucketWorkFails: [
+    { 'ayder_bucket_failing{work="delete"}': "1" },
+    { ayder_bucket_reachable: "1" },
+    { work: "delete" },
+  ],
+  AyderPacksArchived: [{ ayder_bucket_archived_packs: "1" }, { ayder_bucket_reachable: "1" }],
   AyderBucketUnreachable: [{ ayder_bucket_reachable: "0" }, { ayder_bucket_reachable: "1" }],
   AyderBucketOwnerUnclear: [
     { ayder_bucket_owner_unclear: "1" },

@@ -47,7 +47,7 @@ describe("requests", () => {
 
   test.each([
     [() => refusal(404, "NoSuchKey"), "missing"],
-    [() => refusal(403, "InvalidObjectState"), "missing"],
+    [() => refusal(403, "InvalidObjectState"), "archived"],
     [() => refusal(404, "NoSuchBucket"), "denied"],
     [() => new Response("<html>a proxy</html>", { status: 404 }), "denied"],
     [() => refusal(403, "InvalidAccessKeyId"), "denied"],

@@ -1,0 +1,66 @@
+// Finds out whether this node can use the bucket. It asks at the start, after a request has failed, and otherwise rarely,
+// because each question costs as much as an upload.
+
+import { rhythmOf } from "./backup/loops.ts";
+import { markerKey } from "./layout.ts";
+import type { BucketParts } from "./parts.ts";
+import { type Bucket, BucketError } from "./port.ts";
+
+/** The probes of one node. */
+export class Reach {
+  /** The bucket for all other work, whose failures cause a probe. */
+  readonly bucket: Bucket;
+  readonly #parts: BucketParts;
+  /** When the last probe ended; `Infinity` during one. */
+  #probedMs = -Infinity;
+  #hasFailed = false;
+
+  constructor(parts: BucketParts) {
+    const { bucket } = parts;
+    const watched = <T>(request: Promise<T>): Promise<T> => {
+      request.catch(() => {
+        this.#hasFailed = true;
+      });
+      return request;
+    };
+    this.#parts = parts;
+    this.bucket = {
+      put: (key, bytes) => watched(bucket.put(key, bytes)),
+      get: (key, range) => watched(bucket.get(key, range)),
+      list: (prefix, options) => watched(bucket.list(prefix, options)),
+      delete: (key) => watched(bucket.delete(key)),
+    };
+  }
+
+  tick(): void {
+    const { replica, fail } = this.#parts;
+    if (replica.clock.monotonicMs() >= this.#probedMs + this.#pauseMs) this.#probe().catch(fail);
+  }
+
+  get #pauseMs(): number {
+    const { status, tuning } = this.#parts;
+    const { lookMs, sweepMs } = rhythmOf(this.#parts);
+    if (status.isReachable === false) return Math.min(lookMs, tuning.probeAgainMs);
+    // Only a request renews credentials.
+    const isDoubtful = this.#hasFailed || status.failures.has("credentials");
+    return isDoubtful ? Math.min(lookMs, sweepMs) : sweepMs;
+  }
+
+  async #probe(): Promise<void> {
+    const { bucket, logger, replica, status } = this.#parts;
+    this.#probedMs = Infinity;
+    this.#hasFailed = false;
+    try {
+      await bucket.list(markerKey(replica.self.clusterId), { limit: 1 });
+      if (status.isReachable === false) logger.info("bucket_reachable");
+      status.isReachable = true;
+      status.trouble = "";
+    } catch (error) {
+      if (!(error instanceof BucketError)) throw error;
+      if (status.isReachable !== false) logger.warn("bucket_unreachable", { why: error.message });
+      status.isReachable = false;
+      status.trouble = error.message;
+    }
+    this.#probedMs = replica.clock.monotonicMs();
+  }
+}

@@ -1,7 +1,7 @@
 // `ayder export <url>`, judged by DuckDB.
 
 import { expect, test } from "bun:test";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { DuckDBInstance } from "@duckdb/node-api";
 import { listAll } from "../../src/bucket/port.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
@@ -39,7 +39,12 @@ test("every record is exported once, over several files and runs", async () => {
   expect((await run()).err).toContain("topic_not_found");
   await createTopic(node.url, "t", 3);
   await fill(node.url, 0, 140_000, "x".repeat(900));
-  expect(JSON.parse((await run()).out)).toEqual({ ok: true, records: 140_000, files: 4 });
+  expect(JSON.parse((await run()).out)).toEqual({
+    ok: true,
+    records: 140_000,
+    files: 4,
+    passed_over: 0,
+  });
   expect(await totals(to)).toEqual(expected(140_000));
   expect(JSON.parse((await run()).out).records).toBe(0);
 
@@ -100,6 +105,46 @@ test("bytes, nulls, event times and headers arrive unchanged", async () => {
     [null, "", null, "0", true],
     [null, "", '{"__proto__":"p"}', null, true],
   ]);
+}, 60_000);
+
+test("an export says how many offsets were deleted before it read them", async () => {
+  await using node = await startNode({ dataDir: testDirectory() });
+  const to = testDirectory();
+  await createTopic(node.url, "t", 2);
+  await fill(node.url, 0, 1000);
+  for (const [partition, offset] of [100, 500].entries())
+    await post(node.url, "/broker/delete-before", { topic: "t", partition, before_offset: offset });
+
+  const { code, out, err } = await runCommand(argsOf(node.url, to));
+
+  expect([code, JSON.parse(out)]).toMatchObject([0, { records: 400, passed_over: 600 }]);
+  expect(err).toContain("Passed over 100 offsets of partition 0");
+  expect(err).toContain("Passed over 500 offsets of partition 1");
+}, 60_000);
+
+test("marks are empty, and a destination of version 0.3.0 keeps its column types", async () => {
+  await using node = await startNode({ dataDir: testDirectory() });
+  const to = testDirectory();
+  const typesOf = async (partition: number) =>
+    rowsOf(
+      `select distinct typeof(time), typeof(headers) from '${to}/partition=${partition}/*.parquet'`,
+    );
+  await createTopic(node.url, "t", 2);
+  await fill(node.url, 0, 500);
+  await runCommand(argsOf(node.url, to));
+  expect(await typesOf(0)).toEqual([["TIMESTAMP WITH TIME ZONE", "VARCHAR"]]);
+  const [version = "", owner = ""] = readdirSync(`${to}/partition=0`)
+    .sort()
+    .map((name) => `${to}/partition=0/${name}`);
+  expect([statSync(version).size, statSync(owner).size]).toEqual([0, 0]);
+
+  rmSync(version);
+  writeFileSync(owner, "t");
+  await fill(node.url, 500, 1000);
+  await runCommand(argsOf(node.url, to));
+
+  expect(await typesOf(1)).toEqual([["TIMESTAMP", "JSON"]]);
+  expect(statSync(owner).size).toBe(0);
 }, 60_000);
 
 /** Deletes the topic, and creates it again with more records. */

@@ -2,7 +2,6 @@
 // begins, and the group is committed after it, so a run after a crash replaces the file instead of repeating its records.
 
 import type { WireMessage } from "../../client/mod.ts";
-import { encodeText } from "../../lib/bytes.ts";
 import { DURATION_RULE, durationMs } from "../../lib/duration.ts";
 import { EXIT_CODES, FatalError } from "../../lib/fatal.ts";
 import { needed } from "../client/plan.ts";
@@ -27,8 +26,22 @@ interface Partition {
 
 const NAME = /^\d{16}\.parquet$/;
 const nameOf = (position: number): string => `${String(position).padStart(16, "0")}.parquet`;
-/** A file with this name and the id of a topic says whose records a folder has. Query engines pass over it. */
+/** A file with this name and the id of a topic says whose records a folder has. */
 const OWNER = ".topic-";
+/** A folder with an owner and without this file has the column types of version 0.3.0. */
+const VERSION_2 = ".columns-2";
+/** The content of both. Most query engines pass over a name with a leading dot, but polars only over an empty file. */
+const MARK = new Uint8Array(0);
+
+const folderOf = (partition: number): string => `partition=${partition}`;
+
+/** What one pass over the partitions has done. */
+interface Progress {
+  records: number;
+  files: number;
+  /** Offsets that the topic had deleted before the export read them. */
+  passedOver: number;
+}
 
 /** Exports a topic, once or until the process is stopped. Returns the exit status. */
 export async function exportParquet(
@@ -46,11 +59,11 @@ export async function exportParquet(
   const job = new Export(connection, destinationOf(to, env), topic, values.group);
   for (;;) {
     const startMs = performance.now();
-    const { records, files } = await job.catchUp();
-    if (files > 0 || !values.follow)
+    const { records, files, passedOver } = await job.catchUp(voice);
+    if (files > 0 || passedOver > 0 || !values.follow)
       voice.print(
         values.json
-          ? JSON.stringify({ ok: true, records, files })
+          ? JSON.stringify({ ok: true, records, files, passed_over: passedOver })
           : `Exported ${records} new records of ${topic} in ${files} files to ${to}`,
       );
     if (!values.follow) return EXIT_CODES.ok;
@@ -67,6 +80,10 @@ class Export {
   readonly #positions = new Map<number, number>();
   /** The id of the topic at the start of this run. A topic that is deleted and created again has another. */
   #topicId: number | undefined;
+  /** The version of the column types. A destination keeps one, because readers refuse a mixture. */
+  #version: 1 | 2 | undefined;
+  /** By partition: the offset up to which this run has reported deleted records. */
+  readonly #reported = new Map<number, number>();
 
   constructor(connection: Connection, destination: Destination, topic: string, group: string) {
     this.#connection = connection;
@@ -76,18 +93,38 @@ class Export {
   }
 
   /** Exports at least the records that the topic has now, a partition at a time. */
-  async catchUp(): Promise<{ readonly records: number; readonly files: number }> {
+  async catchUp(voice: Voice): Promise<Progress> {
     const partitions = await this.#lookUp();
-    const done = { records: 0, files: 0 };
-    for (const [partition, { next_offset: nextOffset }] of partitions.entries()) {
+    this.#version ??= await this.#adopt(partitions.length);
+    const done = { records: 0, files: 0, passedOver: 0 };
+    for (const [partition, known] of partitions.entries()) {
       do {
-        const records = await this.#writeFile(partition);
+        const { records, passedOver } = await this.#writeFile(partition, known);
+        if (passedOver > 0)
+          voice.complain(
+            `Passed over ${passedOver} offsets of partition ${partition}: the topic deleted them before the export read them`,
+          );
+        done.passedOver += passedOver;
         if (records === 0) break;
         done.records += records;
         done.files += 1;
-      } while ((this.#positions.get(partition) ?? 0) < nextOffset);
+      } while ((this.#positions.get(partition) ?? 0) < known.next_offset);
     }
     return done;
+  }
+
+  /** Returns the version of the destination, and empties the marks that version 0.3.0 wrote for this topic. */
+  async #adopt(partitions: number): Promise<1 | 2> {
+    const own = `${OWNER}${this.#topicId}`;
+    let version: 1 | 2 = 2;
+    for (let partition = 0; partition < partitions; partition++) {
+      const names = await this.#destination.namesAfter(folderOf(partition), ".");
+      if (names.includes(VERSION_2)) break;
+      if (!names.includes(own)) continue;
+      version = 1;
+      await this.#destination.write(folderOf(partition), own, MARK);
+    }
+    return version;
   }
 
   /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
@@ -103,8 +140,8 @@ class Export {
     return shown["partition_details"] as readonly Partition[];
   }
 
-  /** Writes and commits the next file of a partition. Returns the number of its records. */
-  async #writeFile(partition: number): Promise<number> {
+  /** Writes and commits the next file of a partition. */
+  async #writeFile(partition: number, known: Partition): Promise<Omit<Progress, "files">> {
     const file = new ParquetFile();
     let page = await this.#read(partition, "consistency=linearizable");
     const position = (page.committed_offset ?? -1) + 1;
@@ -113,12 +150,19 @@ class Export {
       if (!page.truncated || file.isFull) break;
       page = await this.#read(partition, `offset=${page.next_offset}`);
     }
-    if (file.records === 0) return 0;
-    const startOffset = (await this.#lookUp())[partition]?.start_offset ?? 0;
-    const folder = `partition=${partition}`;
+    const { records } = file;
+    const { start_offset: startOffset } =
+      (records > 0 && (await this.#lookUp())[partition]) || known;
+    // Gaps at or after the start offset are those of compaction and transactions.
+    const from = Math.max(position, this.#reported.get(partition) ?? 0);
+    const end = Math.max(from, records > 0 ? Math.min(startOffset, page.next_offset) : startOffset);
+    const passedOver = end - from - (file.recordsBelow(end) - file.recordsBelow(from));
+    this.#reported.set(partition, end);
+    if (records === 0) return { records, passedOver };
+    const folder = folderOf(partition);
     if (this.#positions.get(partition) !== position)
       await this.#check(folder, position, startOffset);
-    await this.#destination.write(folder, nameOf(position), file.encode());
+    await this.#destination.write(folder, nameOf(position), file.encode(this.#version ?? 2));
     // A commit names the topic, and would make the group skip the records of a new one.
     await this.#lookUp();
     await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {
@@ -127,7 +171,7 @@ class Export {
       offsets: { [partition]: page.next_offset - 1 },
     });
     this.#positions.set(partition, page.next_offset);
-    return file.records;
+    return { records, passedOver };
   }
 
   async #read(partition: number, query: string): Promise<Page> {
@@ -150,8 +194,10 @@ class Export {
     const owner = (await this.#destination.namesAfter(folder, OWNER)).find((name) =>
       name.startsWith(OWNER),
     );
-    if (owner === undefined) await this.#destination.write(folder, own, encodeText(this.#topic));
-    else if (owner !== own)
+    if (owner === undefined) {
+      if (this.#version === 2) await this.#destination.write(folder, VERSION_2, MARK);
+      await this.#destination.write(folder, own, MARK);
+    } else if (owner !== own)
       throw new FatalError(
         "invalid_arguments",
         `${folder} has the files of another topic, or of a deleted one with this name. Use an empty destination`,

@@ -29,6 +29,11 @@ export class ParquetFile {
     return this.#bytes >= FILE_BYTES;
   }
 
+  /** The number of its records below an offset. */
+  recordsBelow(offset: number): number {
+    return this.#offsets.findLastIndex((own) => own < offset) + 1;
+  }
+
   add(message: WireMessage): void {
     const [key, value] = [bytesOf(message.key_b64), bytesOf(message.value_b64)];
     // The writer copies objects that have a prototype, and so would lose a header named `__proto__`.
@@ -45,19 +50,39 @@ export class ParquetFile {
     if (headers !== null) this.#bytes += JSON.stringify(headers).length;
   }
 
-  encode(): Uint8Array {
+  /** @param version 1 has the types of version 0.3.0, whose times some readers take as local, and whose headers as bytes. */
+  encode(version: 1 | 2): Uint8Array {
+    const time = {
+      type: "INT64",
+      converted_type: "TIMESTAMP_MILLIS",
+      ...(version > 1 && {
+        logical_type: { type: "TIMESTAMP", isAdjustedToUTC: true, unit: "MILLIS" } as const,
+      }),
+    } as const;
+    const bytes = { type: "BYTE_ARRAY", repetition_type: "OPTIONAL" } as const;
+    const headers =
+      version > 1 ? this.#headers.map((one) => one && JSON.stringify(one)) : this.#headers;
     const file = parquetWriteBuffer({
       codec: "ZSTD",
       compressors: { ZSTD: (bytes) => Bun.zstdCompressSync(bytes) },
       createdBy: "ayder",
       rowGroupSize: 100_000,
+      schema: [
+        { name: "root", num_children: 6 },
+        { name: "offset", type: "INT64", repetition_type: "REQUIRED" },
+        { name: "time", ...time, repetition_type: "REQUIRED" },
+        { name: "event_time", ...time, repetition_type: "OPTIONAL" },
+        { name: "key", ...bytes },
+        { name: "value", ...bytes },
+        { name: "headers", ...bytes, converted_type: version > 1 ? "UTF8" : "JSON" },
+      ],
       columnData: [
-        { name: "offset", data: this.#offsets, type: "INT64", nullable: false },
-        { name: "time", data: this.#times, type: "TIMESTAMP", nullable: false },
-        { name: "event_time", data: this.#eventTimes, type: "TIMESTAMP" },
-        { name: "key", data: this.#keys, type: "BYTE_ARRAY" },
-        { name: "value", data: this.#values, type: "BYTE_ARRAY", statistics: false },
-        { name: "headers", data: this.#headers, type: "JSON", statistics: false },
+        { name: "offset", data: this.#offsets },
+        { name: "time", data: this.#times },
+        { name: "event_time", data: this.#eventTimes },
+        { name: "key", data: this.#keys },
+        { name: "value", data: this.#values, statistics: false },
+        { name: "headers", data: headers, statistics: false },
       ],
     });
     return new Uint8Array(file);

@@ -2,12 +2,16 @@
 //   replay:  a partition from packs, from a local disk, and as plain GETs of the same ranges; also with 30 ms a request
 //   latency: p99 beside batches of 10 MB/s, with and without a bucket; beside cold readers; while the bucket hangs
 //   history: re-sync, restart, restore and memory of three nodes at one and at ten times RF_LOCAL_BYTES
+//   restore: its time beside a plain download of the same objects, also with 30 ms a request; the size of its directory
 //   disk:    the size of a data directory beside RF_LOCAL_BYTES
-// Usage: bun bench/bucket.ts [replay latency history disk] [--rounds 5] [--seconds 3] [--local-mib 128] [--disk-mib 8192]
+// Usage: bun bench/bucket.ts [replay latency history restore disk] [--rounds 5] [--seconds 3] [--local-mib 128] [--disk-mib 8192]
 
-import { readdirSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { checkpointKey, logKey } from "../src/bucket/layout.ts";
+import { contentsOf, listClusters } from "../src/bucket/mod.ts";
 import { listAll } from "../src/bucket/port.ts";
 import { consumeWork, produceWork, runLoad, type Work } from "../src/load/mod.ts";
 import { openBucket } from "../src/s3/mod.ts";
@@ -242,6 +246,57 @@ async function history(): Promise<void> {
     report(`10 and 1 times the history: ${name}`, figure, short[name] ?? 0);
 }
 
+async function restore(): Promise<void> {
+  await using minio = await startMinio();
+  using relay = await startRelay(minio.env["RF_BUCKET_ENDPOINT"] ?? "");
+  const [dataDir, target] = [join(directory, "lost"), join(directory, "restored")];
+  const tiered = { ...minio.env, RF_LOCAL_BYTES: `${LOCAL_BYTES}`, RF_BACKUP_INTERVAL_MS: "1s" };
+  await using node = await startNode({ dataDir, env: tiered });
+  await createTopic(node.url, "events", PARTITIONS);
+  await fill(node.url, 10 * LOCAL_BYTES, 40e6);
+  await settle(node.url);
+  await node.kill("SIGTERM");
+  const env = { ...minio.env, RF_BUCKET_ENDPOINT: relay.url };
+  const opened = openBucket(minio.url, env);
+  if (!opened.ok) throw new Error(opened.error);
+  const { bucket, zstd } = opened.value;
+  /** Lists the backup, and writes the newest checkpoint and the log after it to disk, 8 objects at a time. */
+  const download = async (): Promise<void> => {
+    const [clusterId = ""] = await listClusters(bucket);
+    const { checkpoints, log } = await contentsOf({ bucket, zstd, clusterId });
+    const newest = checkpoints.at(-1);
+    if (newest === undefined) throw new Error("There is no checkpoint");
+    const keys = [
+      ...Array.from({ length: newest.parts }, (_, part) => checkpointKey(clusterId, newest, part)),
+      ...log.filter(({ last }) => last > newest.index).map((name) => logKey(clusterId, name)),
+    ];
+    const get = async (): Promise<void> => {
+      for (let key = keys.pop(); key !== undefined; key = keys.pop())
+        await writeFile(join(target, `${keys.length}`), await bucket.get(key), { flush: true });
+    };
+    await Promise.all(Array.from({ length: 8 }, get));
+  };
+  const run = async (): Promise<void> => {
+    const { code, output } = await runCommand(["restore", minio.url, target, "--borrow"], { env });
+    if (code !== 0) throw new Error(output);
+  };
+  const afresh = (work: () => Promise<void>): Promise<number> => {
+    rmSync(target, { recursive: true, force: true });
+    mkdirSync(target);
+    return secondsOf(work);
+  };
+  for (const delayMs of [0, 30]) {
+    relay.delayMs = delayMs;
+    const [ours, other]: [number[], number[]] = [[], []];
+    for (let round = 0; round < ROUNDS; round++) {
+      other.push(await afresh(download));
+      ours.push(await afresh(run));
+    }
+    report(`restore and download, ${delayMs} ms added: s`, median(ours), median(other));
+  }
+  report("restored and lost directory in MiB", sizeOf(target) / MIB, sizeOf(dataDir) / MIB);
+}
+
 async function disk(): Promise<void> {
   await using minio = await startMinio();
   const [dataDir, bytes] = [join(directory, "disk"), Number(values["disk-mib"]) * MIB];
@@ -259,7 +314,7 @@ async function disk(): Promise<void> {
 }
 
 try {
-  const parts = Object.entries({ replay, latency, history, disk }).filter(
+  const parts = Object.entries({ replay, latency, history, restore, disk }).filter(
     ([name]) => positionals.length === 0 || positionals.includes(name),
   );
   for (const [, part] of parts) await part();

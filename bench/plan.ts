@@ -62,6 +62,7 @@ const PLAN: readonly Benchmark[] = [
     "bench/bucket.ts replay --local-mib 64",
     "bench/bucket.ts latency --local-mib 64 --seconds 2",
     "bench/bucket.ts history --local-mib 64",
+    "bench/bucket.ts restore --local-mib 64",
     "bench/bucket.ts disk --disk-mib 2048",
   ),
   entry("large-node", missingNamespace, "bench/large-node.ts --seconds 60"),

@@ -1,4 +1,4 @@
-// Renders the four summaries of `bench/bucket.ts` as one table.
+// Renders the summaries of `bench/bucket.ts` as one table.
 
 import {
   counted,
@@ -43,6 +43,9 @@ const MEASURES: Readonly<Record<string, readonly [string, string, number]>> = {
   "10 and 1 times the history: restart in s": ["restart", "s", 2],
   "10 and 1 times the history: memory after it in MB": ["memory after it", "MB", 0],
   "10 and 1 times the history: restore in s": ["restore", "s", 1],
+  "restore and download, 0 ms added: s": ["restore; a download of its objects to disk", "s", 2],
+  "restore and download, 30 ms added: s": ["the same with 30 ms added to each request", "s", 2],
+  "restored and lost directory in MiB": ["restored directory; that of the lost node", "MiB", 0],
   "disk at its peak, and the setting, in MiB": [
     "largest size of the data directory; `RF_LOCAL_BYTES`",
     "MiB",
@@ -61,7 +64,8 @@ export const bucket: Part = (results) => {
     results<Rows>(`bucket-${part}`),
   );
   if (!(replay && latency && history && disk)) return NOT_MEASURED;
-  const summaries = [replay, latency, history, disk];
+  const restore = results<Rows>("bucket-restore");
+  const summaries = [replay, latency, history, ...(restore ? [restore] : []), disk];
   const { rounds, seconds } = latency.settings;
   return withCommands(summaries, [
     `MinIO runs on loopback, on the same cores as the nodes and the load. Records are JSON events of about 200 bytes. Latencies are of 1,000 requests a second beside batches of 10 MB/s; a node with a bucket and one without have ${counted(rounds, "turn")} of ${seconds} s each. Latencies vary widely between runs. Ten times the history is ${figure(10 * Number(history.settings["local-mib"]))} MiB.`,

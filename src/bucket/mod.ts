@@ -3,8 +3,17 @@
 // or a local read. `program` loads it only if a bucket is set.
 
 export { foldersOf, listClusters, type NamedPacks, packsOf } from "./backup/catalog.ts";
-export { planTakeOver, takeOver } from "./backup/heirs.ts";
+export {
+  type Heirs,
+  isReplaced,
+  ownerOf,
+  planTakeOver,
+  readHeirs,
+  rehearseTakeOver,
+  takeOver,
+} from "./backup/heirs.ts";
 export { findMissingPacks } from "./backup/named-packs.ts";
+export { namesPacks, type Summary, summaryOf } from "./backup/preview.ts";
 export { rangeText, restoreFrom, type Target } from "./backup/restore.ts";
 export { type BackupPlace, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
 export { verifyBucket } from "./backup/verify.ts";

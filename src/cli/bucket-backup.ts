@@ -3,17 +3,22 @@
 import {
   type BackupPlace,
   type Bucket,
-  BucketError,
   type Contents,
   contentsOf,
   findMissingPacks,
   foldersOf,
+  isReplaced,
   listClusters,
   type NamedPacks,
+  namesPacks,
+  ownerOf,
   planTakeOver,
   rangesOf,
   rangeText,
+  readHeirs,
+  rehearseTakeOver,
   restoreFrom,
+  summaryOf,
   type Target,
   takeOver,
   verifyBucket,
@@ -21,14 +26,25 @@ import {
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import type { Files } from "../log/mod.ts";
 import { openBucket } from "../s3/mod.ts";
+import {
+  type ClusterFacts,
+  type Folders,
+  factLines,
+  factsOf,
+  folderLines,
+} from "./cluster-text.ts";
 import { reportFailure } from "./failure.ts";
+import { patient } from "./patient-bucket.ts";
 import type { Voice } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
-/** The pauses before a request is repeated. A restore makes thousands of requests, and one failure must not end it. */
-const PAUSES_MS = [200, 1000, 4000];
-
 type Env = Readonly<Record<string, string | undefined>>;
+
+/** The backup of one cluster. */
+export interface Opened {
+  readonly place: BackupPlace;
+  readonly contents: Contents;
+}
 
 /** The backups under an `s3://` address. All methods throw `FatalError` if the bucket does not answer. */
 export class BucketBackup {
@@ -44,22 +60,29 @@ export class BucketBackup {
     this.#voice = voice;
   }
 
-  /** Prints what each cluster can restore. */
+  /** Prints what each cluster is, and what it can restore. */
   async list(cluster: string | undefined, asJson: boolean): Promise<number> {
     const clusters = [];
-    for (const clusterId of await this.#clusters(cluster))
-      clusters.push({
-        clusterId,
-        ranges: rangesOf(await contentsOf({ ...this.#ports, clusterId })),
-      });
+    const wanted = await this.#clusters(cluster);
+    const heirs = await readHeirs(this.#ports.bucket);
+    for (const clusterId of wanted) {
+      const { place, contents } = await this.#read(clusterId);
+      const facts = factsOf(clusterId, await summaryOf(place, contents), heirs);
+      clusters.push({ ...facts, ranges: rangesOf(contents) });
+    }
+    this.#voice.progress("");
     if (asJson) this.#voice.print(JSON.stringify(inSnakeCase({ ok: true, clusters })));
-    else for (const { clusterId, ranges } of clusters) this.#printRanges(clusterId, ranges);
+    else
+      for (const facts of clusters) {
+        this.#printRanges(facts.clusterId, facts.ranges);
+        for (const line of factLines(facts)) this.#voice.print(line);
+      }
     return EXIT_CODES.ok;
   }
 
   /** Reads all objects of a cluster. Returns the exit status. */
   async verify(cluster: string | undefined, asJson: boolean): Promise<number> {
-    const { place, contents } = await this.#open(cluster);
+    const { place, contents } = await this.open(cluster);
     const { packs, problems } = await verifyBucket(place, contents);
     const { clusterId } = place;
     const ranges = rangesOf(contents);
@@ -87,21 +110,27 @@ export class BucketBackup {
     return EXIT_CODES.ok;
   }
 
+  /** Whether a restore will name packs, and so needs `--borrow` or `--take-over`. Throws if the target cannot be restored. */
+  namesPacks({ place, contents }: Opened, target: Target): Promise<boolean> {
+    return namesPacks(place, contents, target);
+  }
+
   /** Writes the files of a data directory. */
   async restore(
-    cluster: string | undefined,
+    { place, contents }: Opened,
     into: {
       readonly files: Files;
       readonly nodeId: string;
       readonly randomId: () => string;
       readonly target: Target;
+      readonly keeping: (bucket: Bucket) => Bucket;
     },
   ) {
-    const { place, contents } = await this.#open(cluster);
     const onDamage = (message: string): void =>
       this.#voice.complain(`${message}. Continuing without it`);
     for (const problem of contents.problems) onDamage(problem);
-    const restored = await restoreFrom(place, contents, { ...into, onDamage });
+    const bucket = into.keeping(place.bucket);
+    const restored = await restoreFrom({ ...place, bucket }, contents, { ...into, onDamage });
     this.#voice.progress("");
     return { ...restored, sourceId: place.clusterId };
   }
@@ -114,12 +143,34 @@ export class BucketBackup {
     return count;
   }
 
-  /** Makes a restored cluster the heir of its source. */
+  /** Says which clusters a take-over will replace, and returns them. Throws if it is refused, or if the credentials cannot write it. */
+  async announceTakeOver(
+    sourceId: string,
+    insteadOf: string | undefined,
+    opened: Opened | undefined,
+  ): Promise<readonly ClusterFacts[]> {
+    const { bucket } = this.#ports;
+    const plan = await planTakeOver(bucket, sourceId, insteadOf);
+    await rehearseTakeOver(bucket, plan);
+    const replaced = [];
+    for (const id of plan.clusters) {
+      if (id !== sourceId && !plan.heirs.has(id)) continue;
+      const { place, contents } = (id === sourceId && opened) || (await this.#read(id));
+      const facts = factsOf(id, await summaryOf(place, contents), plan.heirs);
+      this.#voice.progress("");
+      for (const line of [`Taking over cluster ${id}`, ...factLines(facts)])
+        this.#voice.complain(line);
+      replaced.push(facts);
+    }
+    return replaced;
+  }
+
+  /** Makes a restored cluster the heir of its source. Returns the folders that it then uses, also as text. */
   async takeOver(
     packs: NamedPacks,
     { sourceId, clusterId }: { readonly sourceId: string; readonly clusterId: string },
     insteadOf: string | undefined,
-  ): Promise<void> {
+  ): Promise<{ readonly folders: Folders; readonly lines: readonly string[] }> {
     const { bucket } = this.#ports;
     const known = await listClusters(this.#ports.bucket);
     const absent = [...foldersOf(packs)].find((folder) => !known.includes(folder));
@@ -128,7 +179,17 @@ export class BucketBackup {
         "data_unusable",
         `Cannot take over the packs of cluster ${absent}: ${this.#url} has no folder of it`,
       );
+    // Another take-over may have happened during the download.
     await takeOver(bucket, await planTakeOver(bucket, sourceId, insteadOf), clusterId);
+    const heirs = await readHeirs(bucket);
+    const taken = [...heirs.keys()].filter((folder) => ownerOf(heirs, folder).id === clusterId);
+    const folders = {
+      owns: taken.filter((folder) => ownerOf(heirs, folder).isClear),
+      borrows: [...foldersOf(packs)].filter((folder) => !taken.includes(folder)),
+      unclear: taken.filter((folder) => !ownerOf(heirs, folder).isClear),
+    };
+    const heading = `Cluster ${clusterId} has taken over cluster ${sourceId}`;
+    return { folders, lines: [heading, ...folderLines(folders)] };
   }
 
   #printRanges(clusterId: string, ranges: ReturnType<typeof rangesOf>): void {
@@ -148,46 +209,23 @@ export class BucketBackup {
     );
   }
 
-  async #open(
-    wanted: string | undefined,
-  ): Promise<{ readonly place: BackupPlace; readonly contents: Contents }> {
-    const [clusterId = "", ...others] = await this.#clusters(wanted);
-    if (others.length > 0)
+  /** Lists the backup of the wanted cluster, or else of the only one that has not been taken over. */
+  async open(wanted: string | undefined): Promise<Opened> {
+    const all = await this.#clusters(wanted);
+    if (all.length === 1) return this.#read(all[0] ?? "");
+    const heirs = await readHeirs(this.#ports.bucket);
+    const [clusterId, ...others] = all.filter((id) => !isReplaced(heirs, id));
+    if (clusterId === undefined || others.length > 0)
       throw new FatalError(
         "invalid_arguments",
-        `${this.#url} has several clusters: ${[clusterId, ...others].join(", ")}. Choose one with --cluster; ayder restore ${this.#url} --list shows their times`,
+        `${this.#url} has several clusters: ${all.join(", ")}. Choose one with --cluster; ayder restore ${this.#url} --list shows their topics and times`,
       );
+    this.#voice.complain(`Using cluster ${clusterId}: the others have been taken over`);
+    return this.#read(clusterId);
+  }
+
+  async #read(clusterId: string): Promise<Opened> {
     const place = { ...this.#ports, clusterId };
     return { place, contents: await contentsOf(place) };
   }
-}
-
-/** A bucket that repeats requests for a while, and shows the bytes read. */
-function patient(bucket: Bucket, voice: Voice): Bucket {
-  let readBytes = 0;
-  const repeat = async <T>(ask: () => Promise<T>): Promise<T> => {
-    for (let tries = 0; ; tries++) {
-      try {
-        return await ask();
-      } catch (error) {
-        if (!(error instanceof BucketError) || error.kind === "missing" || error.kind === "damaged")
-          throw error;
-        const pauseMs = error.kind === "unavailable" ? PAUSES_MS[tries] : undefined;
-        if (pauseMs === undefined)
-          throw new FatalError("bucket_unavailable", error.message, { cause: error });
-        await Bun.sleep(pauseMs);
-      }
-    }
-  };
-  return {
-    put: (key, bytes) => repeat(() => bucket.put(key, bytes.slice())),
-    list: (prefix, options) => repeat(() => bucket.list(prefix, options)),
-    delete: (key) => repeat(() => bucket.delete(key)),
-    async get(key, range) {
-      const bytes = await repeat(() => bucket.get(key, range));
-      readBytes += bytes.length;
-      voice.progress(`${(readBytes / 1e6).toFixed(0)} MB read`);
-      return bytes;
-    },
-  };
 }

@@ -1,17 +1,17 @@
 // `ayder restore <file> <data-dir>`: creates a data directory from a backup in a file or a bucket, for a new cluster with one
 // node. Every part of the backup is checked against its checksum before it is used. A node refuses to start on a directory
-// whose restore is not complete.
+// whose restore is not complete. What can be refused is refused before the download.
 
-import { mkdirSync, readdirSync, rmSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import type { NamedPacks, Target } from "../bucket/mod.ts";
 import { NODE_ID, NODE_ID_RANGE } from "../config/mod.ts";
-import { attempt, NodeFiles } from "../io/mod.ts";
+import { NodeFiles } from "../io/mod.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import { PAST_TIME_RULE, pastTimeIn, resolveTime } from "../lib/time-text.ts";
 import {
   type ChainEnd,
   FileError,
+  identify,
   type MissingRecords,
   missingIn,
   Restore,
@@ -23,17 +23,13 @@ import type { BucketBackup } from "./bucket-backup.ts";
 import { usageOf } from "./help.ts";
 import { missingFacts, missingLines } from "./missing-records.ts";
 import { addressOf, type Given } from "./parse.ts";
+import { RestoreSite } from "./restore-site.ts";
 import { restoreTopic } from "./restore-topic.ts";
 import type { Voice } from "./terminal.ts";
+import { inSnakeCase } from "./wire.ts";
 
-const MAKE_DIRECTORY = { recursive: true, mode: 0o700 } as const;
 /** Bytes that a restore processes between two progress updates on a terminal. */
 const PROGRESS_BYTES = 64 << 20;
-/**
- * ext4 creates `lost+found` in the root of every file system. A restore treats a target directory with only this entry as
- * empty, and never deletes the entry.
- */
-const FILE_SYSTEM_DIRECTORY = "lost+found";
 
 /** Opens a data directory as a node would, and returns the state that the node recovers. */
 export type StateOf = (
@@ -59,7 +55,22 @@ interface Built {
   readonly missing?: readonly MissingRecords[];
 }
 
+/** A backup that is about to be restored. */
+interface Source {
+  /** The bucket with its packs, if that is known. */
+  readonly bucket: BucketBackup | undefined;
+  /** The clusters that `--take-over` replaces. */
+  readonly replaced: readonly object[] | undefined;
+  readonly build: (site: RestoreSite) => Built | Promise<Built>;
+}
+
 const randomId = (): string => crypto.getRandomValues(new Uint8Array(16)).toHex();
+
+const needsFlag = (): FatalError =>
+  new FatalError(
+    "invalid_arguments",
+    "Cannot restore without --borrow or --take-over: older records are in packs in the bucket. Use --take-over if the restored cluster replaces the old one, and --borrow for a drill",
+  );
 
 const wrong = (what: string): FatalError =>
   new FatalError("invalid_arguments", `${what}\n${usageOf("restore")}`);
@@ -70,7 +81,7 @@ export async function restore(
   surroundings: Surroundings,
 ): Promise<number> {
   const { env, voice } = surroundings;
-  const { "node-id": nodeId, earlier, json, topic, cluster, list } = given.values;
+  const { earlier, json, topic, cluster, list } = given.values;
   const [from = "", path = ""] = given.words;
   checkOptions(given);
   const target = targetOf(given);
@@ -83,45 +94,108 @@ export async function restore(
       `<to> ${path}: must be an http or https address with --topic, and a directory without --topic`,
     );
   if (topic !== undefined) return restoreTopic(given, url as URL, topic, voice);
-  const directory = resolve(path);
   using shelf = new BackupShelf(earlier ?? dirname(from));
-  const source = bucket ?? shelf.open(from);
-  attempt(`make ${directory}`, () => mkdirSync(directory, MAKE_DIRECTORY));
-  if (attempt(`list ${directory}`, () => contentOf(directory)).length > 0)
-    throw new FatalError("data_unusable", `Cannot restore into ${directory}: it is not empty`);
+  const origin = bucket ?? shelf.open(from);
+  const site = new RestoreSite(resolve(path));
   try {
-    const files = new NodeFiles(directory);
-    const built: Built =
-      "restore" in source
-        ? await source.restore(cluster, { files, nodeId, randomId, target })
-        : build(source, shelf, { files, nodeId, voice });
-    const { hash, packs } = await checkedState(built, surroundings.stateOf(directory, nodeId));
-    const missingPacks = await settlePacks(given, surroundings, { bucket, built, packs });
-    const { applied, missing = [] } = built;
-    const time = new Date(applied.timestampMs).toISOString();
-    voice.print(
-      json
-        ? JSON.stringify({
-            ok: true,
-            applied_index: applied.index,
-            state_hash: hash,
-            node_id: nodeId,
-            missing: missingFacts(missing),
-            ...(bucket !== undefined && { applied_at: time, missing_packs: missingPacks }),
-          })
-        : `Restored ${directory} for ${nodeId}: index ${applied.index}${bucket === undefined ? "" : ` of ${time}`}, state hash ${hash}`,
-    );
-    if (voice.isTerminal && !json) voice.print(`Start it: ayder --data ${path}`);
-    if (!json) for (const line of missingLines(missing)) voice.complain(line);
+    const source =
+      "restore" in origin
+        ? await fromBucket(given, origin, target)
+        : await fromFile(given, surroundings, origin, shelf);
+    if (site.objectCount > 0)
+      voice.complain(`Resuming with ${site.objectCount} downloaded objects`);
+    await restoreInto(site, source, given, surroundings);
     return EXIT_CODES.ok;
   } catch (error) {
-    for (const name of contentOf(directory)) rmSync(join(directory, name), { recursive: true });
+    // Damage may have happened on the way, so the next restore must not find it again.
+    if (site.abandon(!(error instanceof FileError)))
+      voice.complain(`The download stays in ${path}: run the restore again to resume it`);
     throw asBackupFailure(error);
   }
 }
 
-const contentOf = (directory: string): readonly string[] =>
-  readdirSync(directory).filter((name) => name !== FILE_SYSTEM_DIRECTORY);
+/** Makes all checks that are possible before the download. */
+async function fromBucket(
+  { values }: Given<"restore">,
+  bucket: BucketBackup,
+  target: Target,
+): Promise<Source> {
+  const opened = await bucket.open(values.cluster);
+  if (!values.borrow && !values["take-over"] && (await bucket.namesPacks(opened, target)))
+    throw needsFlag();
+  const replaced = values["take-over"]
+    ? await bucket.announceTakeOver(opened.place.clusterId, values["instead-of"], opened)
+    : undefined;
+  const options = { nodeId: values["node-id"], randomId, target };
+  const build: Source["build"] = (site) =>
+    bucket.restore(opened, {
+      ...options,
+      files: new NodeFiles(site.data),
+      keeping: (remote) => site.keeping(remote),
+    });
+  return { bucket, replaced, build };
+}
+
+/** Checks a take-over before the file is read. */
+async function fromFile(
+  { values }: Given<"restore">,
+  { env, voice }: Surroundings,
+  backup: StoredBackup,
+  shelf: BackupShelf,
+): Promise<Source> {
+  const build: Source["build"] = ({ data }) =>
+    buildFrom(backup, shelf, { files: new NodeFiles(data), nodeId: values["node-id"], voice });
+  if (!values["take-over"]) return { bucket: undefined, replaced: undefined, build };
+  const url = env["RF_BUCKET"] ?? "";
+  if (url === "") throw wrong("--take-over: set RF_BUCKET to the bucket with the packs");
+  const bucket = await bucketAt(url, env, voice);
+  const { clusterId } = identify(backup).head;
+  const replaced = await bucket.announceTakeOver(clusterId, values["instead-of"], undefined);
+  return { bucket, replaced, build };
+}
+
+/** Writes and checks the directory, borrows or takes over its packs, and prints the outcome. */
+async function restoreInto(
+  site: RestoreSite,
+  { bucket, replaced, build }: Source,
+  { values, words: [from = "", path = ""] }: Given<"restore">,
+  { stateOf, voice }: Surroundings,
+): Promise<void> {
+  const { "node-id": nodeId, json, borrow } = values;
+  const built = await build(site);
+  const { hash, packs } = await checkedState(built, stateOf(site.data, nodeId));
+  const hasFlag = borrow || replaced !== undefined;
+  if (!hasFlag && packs.topics.some(({ series }) => series.length > 0)) throw needsFlag();
+  const taken = replaced && (await bucket?.takeOver(packs, built, values["instead-of"]));
+  // Until the take-over is written, the source may delete packs.
+  const missingPacks = await bucket?.checkPacks(packs);
+  site.complete();
+  const { applied, missing = [], sourceId } = built;
+  const time = new Date(applied.timestampMs).toISOString();
+  voice.print(
+    json
+      ? JSON.stringify({
+          ok: true,
+          applied_index: applied.index,
+          state_hash: hash,
+          node_id: nodeId,
+          cluster_id: built.clusterId,
+          source_id: sourceId,
+          missing: missingFacts(missing),
+          ...(bucket !== undefined && { applied_at: time, missing_packs: missingPacks }),
+          ...(taken && { take_over: inSnakeCase({ clusters: replaced, ...taken.folders }) }),
+        })
+      : `Restored ${resolve(path)} for ${nodeId}: index ${applied.index}${isBucket(from) ? ` of ${time}` : ""}, state hash ${hash}`,
+  );
+  if (isBucket(from) && !hasFlag)
+    voice.complain(
+      `Nothing will delete the folder of cluster ${sourceId} once that cluster has stopped. If this one replaces it, restore with --take-over, or start it and run: ayder claim ${sourceId} --force`,
+    );
+  if (json) return;
+  for (const line of taken?.lines ?? []) voice.print(line);
+  if (voice.isTerminal) voice.print(`Start it: ayder --data ${path}`);
+  for (const line of missingLines(missing)) voice.complain(line);
+}
 
 /** Throws unless the options fit each other and the kind of backup. */
 function checkOptions({ values, words: [from = "", path] }: Given<"restore">): void {
@@ -167,39 +241,8 @@ async function checkedState(
   return state;
 }
 
-/** Borrows or takes over the packs that a restored state names. Returns how many of them are known to be missing. */
-async function settlePacks(
-  { values }: Given<"restore">,
-  { env, voice }: Surroundings,
-  {
-    bucket,
-    built,
-    packs,
-  }: {
-    readonly bucket: BucketBackup | undefined;
-    readonly built: Built;
-    readonly packs: NamedPacks;
-  },
-): Promise<number> {
-  if (!values["take-over"]) {
-    if (!values.borrow && packs.topics.some(({ series }) => series.length > 0))
-      throw new FatalError(
-        "invalid_arguments",
-        "Cannot restore without --borrow or --take-over: older records are in packs in the bucket. Use --take-over if the restored cluster replaces the old one, and --borrow for a drill",
-      );
-    return (await bucket?.checkPacks(packs)) ?? 0;
-  }
-  const url = env["RF_BUCKET"] ?? "";
-  if (bucket === undefined && url === "")
-    throw wrong("--take-over: set RF_BUCKET to the bucket with the packs");
-  const owned = bucket ?? (await bucketAt(url, env, voice));
-  const missing = await owned.checkPacks(packs);
-  await owned.takeOver(packs, built, values["instead-of"]);
-  return missing;
-}
-
 /** Writes the files of a data directory from a backup file. @param shelf Has the earlier backups on which it is based. */
-function build(
+function buildFrom(
   backup: StoredBackup,
   shelf: BackupShelf,
   {

@@ -11,7 +11,7 @@ const BACKUP_ARGUMENT = {
   completes: "file",
 } as const;
 const CLUSTER_OPTION = {
-  summary: "The id of the cluster, if the bucket has backups of several.",
+  summary: "The id of the cluster, if the bucket has several that have not been taken over.",
   value: "ID",
 } as const;
 const EARLIER_OPTION = {
@@ -252,7 +252,7 @@ export const COMMANDS = {
         name: "to",
         isOptional: true,
         summary:
-          "A directory that is empty or does not exist. With --topic, the address of a node: http://127.0.0.1:1109.",
+          "A directory that is empty, does not exist, or has an interrupted restore. With --topic, the address of a node: http://127.0.0.1:1109.",
         completes: "directory",
       },
     ],
@@ -269,7 +269,10 @@ export const COMMANDS = {
         range: [1, Number.MAX_SAFE_INTEGER],
       },
       cluster: CLUSTER_OPTION,
-      list: { summary: "Show the times that a bucket can restore, and restore nothing." },
+      list: {
+        summary:
+          "Show the clusters in a bucket, with their topics and the times that can be restored.",
+      },
       borrow: {
         summary:
           "For a drill: read the packs of the old cluster, which keeps them and may delete them.",

@@ -7,7 +7,7 @@ export { scheduleAsBatch } from "./batch-scheduling.ts";
 export { systemClock } from "./clock.ts";
 export { openDisk, probeDisk } from "./detect.ts";
 export { attempt } from "./file-errors.ts";
-export { NodeFiles, volumeBytes, writeFully } from "./files.ts";
+export { LOCK_NAME, NodeFiles, volumeBytes, writeFully } from "./files.ts";
 export { Listener } from "./listener.ts";
 export { lockDirectory } from "./lock.ts";
 export { reportStarted } from "./service-manager.ts";

@@ -32,7 +32,7 @@ export {
 } from "./disk.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";
 export { dataFormat } from "./format/files.ts";
-export type { HardState } from "./format/metadata.ts";
+export { type HardState, META_FILE, RESTORE_FOLDER } from "./format/metadata.ts";
 export { partitionKey } from "./format/offset-index.ts";
 export {
   type ChainEnd,

@@ -47,6 +47,13 @@ export function ownerOf(heirs: Heirs, folder: string): { id: string; isClear: bo
   return { ...owner, isClear: false };
 }
 
+/** Whether a cluster that has run took over this very one. Version 0.3.0 also marked the folders that its source had borrowed. */
+export function isReplaced(heirs: Heirs, folder: string): boolean {
+  const heir = heirs.get(folder);
+  if (heir === undefined || !heirs.has(heir.id)) return false;
+  return heir.isRecorded || [...heirs.values()].filter((one) => one?.id === heir.id).length === 1;
+}
+
 /** Records that a cluster has taken over a folder. The object `heir` decides, so it comes last. */
 export async function recordHeir(bucket: Bucket, folder: string, heirId: string): Promise<void> {
   await bucket.put(heirRecordKey(folder, heirId), encodeText(heirId));
@@ -89,6 +96,16 @@ export async function planTakeOver(
   return { clusters: [...new Set([id, sourceId])], heirs };
 }
 
+/** Tries the writes of a take-over with a record that names no cluster, and removes it. */
+export async function rehearseTakeOver(bucket: Bucket, { clusters }: TakeOver): Promise<void> {
+  const nobody = "0".repeat(32);
+  for (const folder of clusters) {
+    await bucket.put(heirRecordKey(folder, nobody), encodeText(nobody));
+    // A take-over needs no right to delete, and the record alone means nothing.
+    await bucket.delete(heirRecordKey(folder, nobody)).catch(unlessDenied(undefined));
+  }
+}
+
 /** Makes a restored cluster the heir of its source. The source stops writing, and the heir deletes what it does not need. */
 export async function takeOver(bucket: Bucket, plan: TakeOver, heirId: string): Promise<void> {
   // The source's folder follows the present owner's.
@@ -101,6 +118,8 @@ export async function takeOver(bucket: Bucket, plan: TakeOver, heirId: string): 
 const unlessDenied =
   <T>(value: T) =>
   (error: unknown): T => {
-    if (error instanceof BucketError && error.kind === "denied") return value;
+    // The commands wrap a refusal.
+    const cause = error instanceof FatalError ? error.cause : error;
+    if (cause instanceof BucketError && cause.kind === "denied") return value;
     throw error;
   };

@@ -1,21 +1,23 @@
 // Restores a data directory from a bucket: the newest usable checkpoint before the target, then the entries up to the target.
 // It copies no pack.
 
+import { assert } from "../../lib/assert.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import { type ChainEnd, chainOf, FileError, type Files, Restore } from "../../log/mod.ts";
-import { type LogName, logFolder, logKey } from "../layout.ts";
+import { logFolder, logKey } from "../layout.ts";
 import {
   type BackupPlace,
   type Checkpoint,
   type Contents,
   damage,
   isDamage,
+  type ListedLog,
   type Point,
   type RestorableRange,
   rangesOf,
   reachOf,
   readCheckpoint,
-  readLog,
+  readLogs,
 } from "./stored.ts";
 
 /** Where a restore ends: at an entry, at the last entry up to a time, or else at the newest entry. */
@@ -54,12 +56,10 @@ export async function restoreFrom(
 ): Promise<Restored> {
   const { files, onDamage } = options;
   const before = new Set(files.list());
-  const target = resolved(place, contents, options.target);
-  const usable = contents.checkpoints.filter(
-    (checkpoint) =>
-      !isAfter(pointOf(checkpoint), target) && reaches(reachOf(checkpoint, contents.log), target),
-  );
-  for (let checkpoint = usable.pop(); checkpoint !== undefined; checkpoint = usable.pop()) {
+  const { target, usable } = planRestore(place, contents, options.target);
+  for (;;) {
+    const checkpoint = usable.pop();
+    assert(checkpoint !== undefined, "The damage of the last checkpoint must end a restore");
     const restore = new Restore(files, options);
     try {
       await readCheckpoint(place, checkpoint, restore);
@@ -81,6 +81,20 @@ export async function restoreFrom(
       stateHash: applied.index === checkpoint.index ? stateHash : null,
     };
   }
+}
+
+/** The exact target, and the checkpoints from which it can be reached, oldest first. Throws like `restoreFrom` if there is none. */
+export function planRestore(
+  place: BackupPlace,
+  contents: Contents,
+  asked: Target,
+): { readonly target: Target; readonly usable: Checkpoint[] } {
+  const target = resolved(place, contents, asked);
+  const usable = contents.checkpoints.filter(
+    (checkpoint) =>
+      !isAfter(pointOf(checkpoint), target) && reaches(reachOf(checkpoint, contents.log), target),
+  );
+  if (usable.length > 0) return { target, usable };
   const wanted =
     target.timeMs === undefined ? `index ${target.index}` : new Date(target.timeMs).toISOString();
   throw new FatalError("data_unusable", `Cannot restore to ${wanted}. ${rangesText(contents)}`);
@@ -104,7 +118,8 @@ const pointOf = ({ applied }: Checkpoint): Point => ({
   timeMs: applied.timestampMs,
 });
 
-const isAfter = (point: Point, { index = Infinity, timeMs = Infinity }: Target): boolean =>
+/** Whether a point lies after a target. */
+export const isAfter = (point: Point, { index = Infinity, timeMs = Infinity }: Target): boolean =>
   point.index > index || point.timeMs > timeMs;
 
 /** Whether no entry after a point belongs to the target. Several entries can have the same time. */
@@ -140,14 +155,15 @@ async function replay(
     readonly restore: Restore;
   },
   from: ChainEnd,
-  log: readonly LogName[],
+  log: readonly ListedLog[],
 ): Promise<ChainEnd> {
   let end = from;
   let fault: FileError | undefined;
-  for (const name of log) {
+  const later = log.filter(({ last }) => last > from.index);
+  for (const [name, reading] of readLogs(place, later)) {
     if (end.index === target.index || name.first > end.index + 1) break;
     if (name.last <= end.index) continue;
-    const read = await readLog(place, name).catch((error: unknown) => {
+    const read = await reading.catch((error: unknown) => {
       if (!isDamage(error)) throw error;
       fault = error;
     });

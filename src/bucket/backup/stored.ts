@@ -4,6 +4,7 @@
 import { viewOf } from "../../lib/bytes.ts";
 import {
   BackupParser,
+  ENTRY_HEADER_BYTES,
   type EntryHeader,
   FileError,
   newEntryHeader,
@@ -11,7 +12,7 @@ import {
   verifyChunks,
   verifyEntry,
 } from "../../log/mod.ts";
-import { CommandCursor } from "../../model/command-codec.ts";
+import { CommandCursor, type ControlCommand } from "../../model/command-codec.ts";
 import {
   type CheckpointName,
   checkpointKey,
@@ -21,10 +22,14 @@ import {
   parseLogKey,
 } from "../layout.ts";
 import { type Bucket, BucketError, listAll, type Zstd } from "../port.ts";
+import { ahead } from "./ahead.ts";
 import { type Done, listCheckpoints, readDone } from "./catalog.ts";
 
 /** The size at which an upload ends, and then the largest entry. */
 const LOG_OBJECT_BYTES_MAX = 96 << 20;
+/** The downloads that run ahead of their reader, and the log objects that are unpacked at the same time. */
+const DOWNLOADS = { count: 32, bytes: 64 << 20 };
+const UNPACKINGS = { count: 3 };
 
 /** Where a backup is. */
 export interface BackupPlace {
@@ -36,7 +41,12 @@ export interface BackupPlace {
 /** A complete checkpoint. `readDone` has its packs, which may be many. */
 export interface Checkpoint
   extends CheckpointName,
-    Pick<Done, "applied" | "takenMs" | "parts" | "gap"> {}
+    Pick<Done, "applied" | "takenMs" | "parts" | "bytes" | "gap"> {}
+
+/** A log object, and its stored size. */
+export interface ListedLog extends LogName {
+  readonly bytes: number;
+}
 
 /** An entry of the log. */
 export interface Point {
@@ -53,7 +63,7 @@ export interface RestorableRange {
 /** The objects of a backup, oldest first. */
 export interface Contents {
   readonly checkpoints: readonly Checkpoint[];
-  readonly log: readonly LogName[];
+  readonly log: readonly ListedLog[];
   /** One message for each description of a checkpoint that is damaged. */
   readonly problems: readonly string[];
 }
@@ -62,18 +72,21 @@ export interface Contents {
 export async function contentsOf({ bucket, clusterId }: BackupPlace): Promise<Contents> {
   const checkpoints: Checkpoint[] = [];
   const problems: string[] = [];
-  for (const name of await listCheckpoints(bucket, clusterId)) {
-    const done = await readDone(bucket, clusterId, name);
+  const names = await listCheckpoints(bucket, clusterId);
+  for (const [name, reading] of ahead(names, DOWNLOADS, (one) =>
+    readDone(bucket, clusterId, one),
+  )) {
+    const done = await reading;
     if (done === "damaged")
       problems.push(damage(checkpointKey(clusterId, name, "done"), "it is damaged").message);
     if (typeof done === "string") continue;
-    const { applied, takenMs, parts, gap } = done;
-    checkpoints.push({ ...name, applied, takenMs, parts, gap });
+    const { applied, takenMs, parts, bytes, gap } = done;
+    checkpoints.push({ ...name, applied, takenMs, parts, bytes, gap });
   }
-  const log: LogName[] = [];
-  for await (const { key } of listAll(bucket, logFolder(clusterId))) {
+  const log: ListedLog[] = [];
+  for await (const { key, bytes } of listAll(bucket, logFolder(clusterId))) {
     const name = parseLogKey(key);
-    if (name !== undefined) log.push(name);
+    if (name !== undefined) log.push({ ...name, bytes });
   }
   return { checkpoints, log, problems };
 }
@@ -126,8 +139,10 @@ export async function readCheckpoint(
   const keyOf = (part: number): string => checkpointKey(clusterId, checkpoint, part);
   /** Where each part begins in the stream. */
   const starts = [0];
-  for (let part = 0; part < checkpoint.parts; part++) {
-    const bytes = await bucket.get(keyOf(part)).catch(asDamage(keyOf(part)));
+  const parts = Array.from({ length: checkpoint.parts }, (_, part) => part);
+  const window = { ...DOWNLOADS, bytesOf: () => checkpoint.bytes / checkpoint.parts };
+  for (const [part, download] of ahead(parts, window, (one) => bucket.get(keyOf(one)))) {
+    const bytes = await download.catch(asDamage(keyOf(part)));
     starts.push((starts.at(-1) ?? 0) + bytes.length);
     try {
       parser.feed(bytes);
@@ -150,16 +165,46 @@ export interface PlacedEntry extends EntryHeader {
   readonly at: number;
 }
 
-/** Reads a log object. Verifies every entry and record, their chain, and that they are what its name says. */
-export async function readLog(
+/** The verified entries of a log object. */
+export interface LogObject {
+  readonly bytes: Uint8Array;
+  readonly entries: readonly PlacedEntry[];
+}
+
+/** Reads log objects ahead of the caller, and yields them in the given order. */
+export function* readLogs(
   { bucket, zstd, clusterId }: BackupPlace,
-  name: LogName,
-): Promise<{ readonly bytes: Uint8Array; readonly entries: readonly PlacedEntry[] }> {
-  const key = logKey(clusterId, name);
-  const bytes = await bucket
-    .get(key)
-    .then((stored) => zstd.decompress(stored, LOG_OBJECT_BYTES_MAX))
-    .catch(asDamage(key));
+  names: readonly ListedLog[],
+): Generator<readonly [ListedLog, Promise<LogObject>], void> {
+  const window = { ...DOWNLOADS, bytesOf: ({ bytes }: ListedLog) => bytes };
+  const downloads = ahead(names, window, (name) => bucket.get(logKey(clusterId, name)));
+  const objects = ahead(downloads, UNPACKINGS, async ([name, download]) => {
+    const key = logKey(clusterId, name);
+    const unpacking = download.then((stored) => zstd.decompress(stored, LOG_OBJECT_BYTES_MAX));
+    return verified(key, name, await unpacking.catch(asDamage(key)));
+  });
+  for (const [[name], object] of objects) yield [name, object];
+}
+
+/** The commands of some kinds in a log object, each with its entry. */
+export function* controlsIn(
+  { bytes, entries }: LogObject,
+  kinds: readonly number[],
+): Generator<readonly [PlacedEntry, ControlCommand], void> {
+  const view = viewOf(bytes);
+  const commands = new CommandCursor();
+  for (const entry of entries) {
+    const start = entry.at + ENTRY_HEADER_BYTES + entry.dataBytes;
+    commands.reset(bytes, view, start, start + entry.commandBytes);
+    while (commands.next()) {
+      const command = kinds.includes(commands.kind) ? commands.control() : undefined;
+      if (command !== undefined) yield [entry, command];
+    }
+  }
+}
+
+/** Verifies every entry and record of a log object, their chain, and that they are what its name says. */
+function verified(key: string, name: LogName, bytes: Uint8Array): LogObject {
   const view = viewOf(bytes);
   const header = newEntryHeader();
   const commands = new CommandCursor();

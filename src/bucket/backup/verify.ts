@@ -1,21 +1,21 @@
 // Reads every object of a cluster's backup, and every pack, and names those that are damaged or missing.
 
-import { viewOf } from "../../lib/bytes.ts";
-import { ENTRY_HEADER_BYTES } from "../../log/mod.ts";
-import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { COMMAND } from "../../model/command-codec.ts";
 import { KEYED_TABLE } from "../../model/keyed-commands.ts";
 import { decodeSeries } from "../../model/pack-commands.ts";
-import { type LogName, logFolder, logKey, type PackName, packKey } from "../layout.ts";
+import { logFolder, logKey, type PackName, packKey } from "../layout.ts";
 import { isBlock, parseBlock, parseHead, parseTable } from "../packs/format.ts";
 import { readDone } from "./catalog.ts";
 import {
   asDamage,
   type BackupPlace,
   type Contents,
+  controlsIn,
   damage,
   isDamage,
+  type LogObject,
   readCheckpoint,
-  readLog,
+  readLogs,
 } from "./stored.ts";
 
 /** What a verification has found. */
@@ -57,8 +57,11 @@ export async function verifyBucket(place: BackupPlace, contents: Contents): Prom
   for (const { last, checksum } of contents.log)
     if (!checksums.has(last)) checksums.set(last, checksum);
   const from = contents.checkpoints[0]?.index ?? 0;
-  for (const name of contents.log)
-    if (name.last > from) await verifyLog(place, name, { checksums, packs, from }).catch(note);
+  const later = contents.log.filter(({ last }) => last > from);
+  for (const [name, reading] of readLogs(place, later))
+    await reading
+      .then((read) => verifyLog(logKey(clusterId, name), read, { checksums, packs, from }))
+      .catch(note);
   for (const [key, name] of packs) await verifyPack(place, key, name).catch(note);
   return { packs: packs.size, problems };
 }
@@ -85,34 +88,28 @@ function* gapsIn(clusterId: string, { checkpoints, log }: Contents): Generator<s
 }
 
 /** Verifies a log object against the known checksums by index, and notes the packs that its entries after `from` record. */
-async function verifyLog(
-  place: BackupPlace,
-  name: LogName,
+function verifyLog(
+  key: string,
+  read: LogObject,
   known: {
     readonly checksums: ReadonlyMap<number, number>;
     readonly packs: NeededPacks;
     readonly from: number;
   },
-): Promise<void> {
-  const { bytes, entries } = await readLog(place, name);
-  const view = viewOf(bytes);
-  const commands = new CommandCursor();
+): void {
   const differs = (index: number, checksum: number): boolean =>
     (known.checksums.get(index) ?? checksum) !== checksum;
-  for (const { at, index, checksum, previousChecksum, dataBytes, commandBytes } of entries) {
+  for (const { index, checksum, previousChecksum } of read.entries)
     if (differs(index - 1, previousChecksum) || differs(index, checksum))
       throw damage(
-        logKey(place.clusterId, name),
+        key,
         `entry ${index} differs from other objects: a copy of the cluster wrote here`,
       );
-    const start = at + ENTRY_HEADER_BYTES + dataBytes;
-    commands.reset(bytes, view, start, start + commandBytes);
-    while (index > known.from && commands.next()) {
-      const command = commands.kind === COMMAND.keyedSet ? commands.control() : undefined;
-      if (command?.kind !== "keyedSet" || command.table !== KEYED_TABLE.packStored) continue;
-      const { last, writer, clusterId } = decodeSeries(command.key, command.value);
-      need(known.packs, clusterId, { topicId: command.topicId, number: last, writer });
-    }
+  for (const [{ index }, command] of controlsIn(read, [COMMAND.keyedSet])) {
+    if (index <= known.from) continue;
+    if (command.kind !== "keyedSet" || command.table !== KEYED_TABLE.packStored) continue;
+    const { last, writer, clusterId } = decodeSeries(command.key, command.value);
+    need(known.packs, clusterId, { topicId: command.topicId, number: last, writer });
   }
 }
 

@@ -12,6 +12,8 @@ import { FORMAT_VERSION } from "./files.ts";
 export const META_FILE = "meta.json";
 /** Marker file of a node that has moved its data to `quarantine/` and has not re-synced. Distinguishes it from a new node. */
 export const SET_ASIDE_FILE = "set-aside";
+/** The folder in which a restore works. Without `meta.json` beside it, the restore is incomplete. */
+export const RESTORE_FOLDER = "ayder-restore.partial";
 export const MANIFEST_FILE = "manifest";
 export const STATE_FILE = "state";
 

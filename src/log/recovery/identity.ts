@@ -16,6 +16,7 @@ import {
   MANIFEST_FILE,
   META_FILE,
   type Meta,
+  RESTORE_FOLDER,
   readState,
   readWhole,
   SET_ASIDE_FILE,
@@ -93,6 +94,10 @@ export function readPromises(files: Files): {
 
 /** Initializes an empty data directory. `meta.json` is written last, so its presence shows that the other files are complete. */
 function createIdentity(files: Files, options: IdentityOptions): Identity {
+  if (files.size(RESTORE_FOLDER) !== undefined)
+    throw unusable(
+      `Cannot start: ${RESTORE_FOLDER} has an incomplete restore. Run ayder restore again`,
+    );
   const found = files.list().filter((name) => parseFileName(name) !== undefined);
   if (found.length > 0) {
     // A directory with data files but no `meta.json` must not be initialized: the existing data must stay untouched.

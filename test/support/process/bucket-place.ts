@@ -12,6 +12,7 @@ const QUICK = { RF_BACKUP_INTERVAL_MS: "100" };
 interface Printed {
   readonly applied_index: number;
   readonly state_hash: string;
+  readonly cluster_id: string;
   readonly missing_packs: number;
   readonly packs: number;
   readonly problems: readonly string[];

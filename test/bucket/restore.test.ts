@@ -46,7 +46,7 @@ function proxyWith(rule: Rule = () => undefined) {
   return {
     fetched,
     restore: (to: string, ...more: string[]) => runCommand(argv(to, ...more), { env }),
-    spawn: (to: string) => Bun.spawn([...program, ...argv(to)], { env }),
+    spawn: (to: string) => Bun.spawn([...program, ...argv(to)], { env, stderr: "ignore" }),
     [Symbol.dispose]: () => void server.stop(true),
   };
 }

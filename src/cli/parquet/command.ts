@@ -118,7 +118,7 @@ class Export {
     const own = `${OWNER}${this.#topicId}`;
     let version: 1 | 2 = 2;
     for (let partition = 0; partition < partitions; partition++) {
-      const names = await this.#destination.namesAfter(folderOf(partition), ".");
+      const names = await this.#destination.namesAfter(folderOf(partition), VERSION_2.slice(0, -1));
       if (names.includes(VERSION_2)) break;
       if (!names.includes(own)) continue;
       version = 1;

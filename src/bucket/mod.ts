@@ -23,6 +23,7 @@ export {
   BucketError,
   type BucketErrorKind,
   type ByteRange,
+  explainDenial,
   type Listing,
   type ListOptions,
   type Zstd,

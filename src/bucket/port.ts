@@ -78,6 +78,14 @@ export interface Zstd {
   decompress(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
 }
 
+/** Rethrows the error of a GET. Some services deny an absent key to a user who may list only a prefix, so a listing decides. */
+export async function explainDenial(bucket: Bucket, key: string, error: unknown): Promise<never> {
+  if (!(error instanceof BucketError) || error.code !== "AccessDenied") throw error;
+  const listing = await bucket.list(key, { limit: 1 }).catch(() => undefined);
+  if (listing === undefined || listing.objects[0]?.key === key) throw error;
+  throw new BucketError("missing", `The bucket has no ${key}`);
+}
+
 /** Iterates over all objects whose keys begin with a prefix. */
 export async function* listAll(
   bucket: Bucket,

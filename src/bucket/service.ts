@@ -40,7 +40,7 @@ export class BucketService implements Work {
     this.#reach.tick();
   }
 
-  /** Uploads the applied entries without waiting for the interval. The result tells whether nothing is left to wait for. */
+  /** Returns a function to poll, which hurries the upload of the entries applied so far, and tells when waiting is of no more use. */
   flush(): () => boolean {
     return this.#backup.flush();
   }

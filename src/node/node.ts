@@ -176,7 +176,7 @@ export class Node {
     this.#bucket?.tick();
   }
 
-  /** Has a leader upload its applied entries at once. The result tells whether nothing is left to wait for. */
+  /** Returns a function to poll until a leader has uploaded the entries applied so far, or cannot. */
   flushBucket(): () => boolean {
     return this.#bucket?.flush() ?? (() => true);
   }

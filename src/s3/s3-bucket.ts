@@ -6,6 +6,7 @@ import {
   type Bucket,
   BucketError,
   type ByteRange,
+  explainDenial,
   type Listing,
   type ListOptions,
 } from "../bucket/mod.ts";
@@ -136,7 +137,7 @@ export class S3Bucket implements Bucket {
       ...(headers && { headers }),
       range,
       bytesMax,
-    });
+    }).catch((error: unknown) => explainDenial(this, key, error));
   }
 
   async delete(key: string): Promise<void> {
@@ -169,13 +170,11 @@ export class S3Bucket implements Bucket {
       );
       if (page?.IsTruncated === undefined)
         throw new BucketError("denied", `The answer for ${what} is not that of S3`);
-      const objects = [page.Contents ?? []]
-        .flat()
-        .map(({ Key, Size, StorageClass }) => ({
-          key: String(Key).slice(prefix.length),
-          bytes: Number(Size),
-          ...(ARCHIVES.has(StorageClass) && { archive: StorageClass }),
-        }));
+      const objects = [page.Contents ?? []].flat().map(({ Key, Size, StorageClass }) => ({
+        key: String(Key).slice(prefix.length),
+        bytes: Number(Size),
+        ...(ARCHIVES.has(StorageClass) && { archive: StorageClass }),
+      }));
       const folders = [page.CommonPrefixes ?? []]
         .flat()
         .map(({ Prefix }) => String(Prefix).slice(prefix.length));

@@ -5,6 +5,7 @@
 //   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
 //   --teams                with --listeners: the requests are one team's, and must change nothing of another's
 //   --family               simulates clusters in one bucket that are restored, taken over and copied
+//   --watch                simulates a cluster with a faulty bucket, and compares its reports with restores
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
@@ -23,6 +24,8 @@ import { runListenerSeed } from "./listeners/run-seed.ts";
 import { BUGS } from "./planted.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import { runUsageSeed, USAGE_BUGS } from "./usage.ts";
+import { WATCH_BUGS } from "./watch/planted.ts";
+import { runWatchSeed } from "./watch/world.ts";
 
 const TRACE_LINES_SHOWN = 60;
 const PROGRESS_MS = 5000;
@@ -34,6 +37,7 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
     listeners: { type: "boolean", default: false },
+    watch: { type: "boolean", default: false },
     family: { type: "boolean", default: false },
     teams: { type: "boolean", default: false },
     usage: { type: "boolean", default: false },
@@ -76,6 +80,8 @@ function chosenRun(name: string | undefined): Run {
   if (values.usage) return usageRun(name);
   if (values.family)
     return (seed, keepTrace) => runFamilySeed(seed, { bug: bugOf(FAMILY_BUGS, name), keepTrace });
+  if (values.watch)
+    return (seed, keepTrace) => runWatchSeed(seed, { bug: bugOf(WATCH_BUGS, name), keepTrace });
   if (values.listeners) return listenerRun(name);
   return values.cluster ? clusterRun(name) : oneNodeRun(name);
 }
@@ -166,6 +172,7 @@ function report(result: SeedResult, withTrace: boolean): number {
     "listeners",
     "teams",
     "family",
+    "watch",
     "cluster",
     "plain",
     "txn",

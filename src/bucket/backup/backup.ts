@@ -25,6 +25,8 @@ export class Backup {
     | undefined;
   /** Set while an operator's claim is carried out. */
   #claiming: Loops | undefined;
+  /** The last entry of the newest checkpoint that an earlier term of this node knew. */
+  #checkpointIndex = 0;
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
@@ -37,7 +39,9 @@ export class Backup {
     const { gate } = this.#parts.replica;
     if (gate.refusal !== undefined) return fail(gate.refusal);
     if (this.#claiming !== undefined) return fail(refuse("change_in_progress"));
-    this.#leading?.lead.end();
+    this.#endLead();
+    // A claim may discard the backup.
+    this.#checkpointIndex = 0;
     this.#claiming = new Loops(this.#parts);
     try {
       return await claimFolder(this.#claiming, request);
@@ -70,11 +74,14 @@ export class Backup {
   /** See `BucketService.flush`. */
   flush(): () => boolean {
     const { replica, status } = this.#parts;
-    if (this.#leading === undefined) return () => true;
-    const { lead, shipper } = this.#leading;
-    shipper.wantedIndex = replica.appliedIndex;
-    return () =>
-      lead.isOver || shipper.shipped >= shipper.wantedIndex || status.failures.has("upload");
+    const index = replica.appliedIndex;
+    // The loops may begin again within a term.
+    return () => {
+      const shipper = this.#leading?.shipper;
+      if (shipper !== undefined) shipper.wantedIndex = index;
+      const isHopeless = status.isReachable === false || status.failures.has("upload");
+      return !replica.isLeading || isHopeless || (shipper?.shipped ?? 0) >= index;
+    };
   }
 
   close(): void {
@@ -85,6 +92,7 @@ export class Backup {
   #endLead(): void {
     const { replica, status } = this.#parts;
     this.#leading?.lead.end();
+    this.#checkpointIndex = Math.max(this.#checkpointIndex, this.#leading?.checkpoints.index ?? 0);
     this.#leading = undefined;
     // Without claims, only this memory keeps a copy fenced.
     if (status.fence !== "diverged" || hasClaims(replica)) status.fence = "unchecked";
@@ -111,6 +119,9 @@ export class Backup {
       const found = await lead.persist("upload", () => guard.first());
       lead.check();
       shipper.start(found);
+      const isLost = (found.done?.applied.index ?? 0) < this.#checkpointIndex;
+      if (isLost && found.gap === undefined) shipper.lose(undefined, found.lackingMs);
+      this.#checkpointIndex = 0;
       checkpoints.start(found);
       new Audit(lead, guard, shipper, checkpoints).start(found);
       new Sweeper(lead, guard).start();

@@ -1,5 +1,5 @@
 // A bucket in memory, on a simulated clock. With faults it delays, refuses, flips bits, loses replies, and lands an upload after
-// its timeout or after its sender's death.
+// its timeout or after its sender's death. Its rules refuse requests for good, as a policy does.
 
 import {
   type Bucket,
@@ -17,6 +17,15 @@ export interface BucketFaults {
   readonly failing: number;
   /** Longest time after its request at which a failed upload or deletion takes effect. */
   readonly lateMsMax: number;
+}
+
+/** What a simulated bucket refuses. */
+export interface BucketRules {
+  readonly isReadOnly?: boolean;
+  readonly bodyBytesMax?: number;
+  readonly refusesDeletions?: boolean;
+  /** A GET of an absent key gets 403. */
+  readonly hidesAbsence?: boolean;
 }
 
 export const NO_FAULTS: BucketFaults = { latencyMsMax: 0, failing: 0, lateMsMax: 0 };
@@ -46,6 +55,11 @@ export class SimBucket {
   readonly objects = new Map<string, Uint8Array>();
   readonly counts = { put: 0, get: 0, list: 0, delete: 0, gotBytes: 0, late: 0, flipped: 0 };
   faults: BucketFaults;
+  rules: BucketRules = {};
+  /** The codes with which the rules have refused uploads and deletions. */
+  readonly refusals = new Set<string>();
+  /** The keys of the objects in the storage class GLACIER. */
+  readonly archived = new Set<string>();
   /** Until this time every request fails. */
   downUntilMs = 0;
   /** Called before an object is stored, or deleted (undefined). */
@@ -96,7 +110,9 @@ export class SimBucket {
           else if (fault > 1 && isChange) {
             const isLate = fault > 2;
             this.counts.late += isLate ? 1 : 0;
-            this.#after(isLate ? prng.below(lateMsMax + 1) : 0, () => act(false));
+            this.#after(isLate ? prng.below(lateMsMax + 1) : 0, () => {
+              new Promise((done) => done(act(false))).catch(() => undefined);
+            });
             refuse("unavailable");
           } else
             this.#after(delay() * (fault === 2 ? 20 : 1), () => {
@@ -106,6 +122,11 @@ export class SimBucket {
             });
         }),
     );
+  }
+
+  #refuse(code: string): never {
+    this.refusals.add(code);
+    throw new BucketError("denied", `The simulated bucket answers with ${code}`, code);
   }
 
   #after(delayMs: number, act: () => void): void {
@@ -126,13 +147,20 @@ export class SimBucket {
         // As a transfer to another thread would, this takes the bytes away.
         given.fill(0);
         return run("put", () => {
+          if (this.rules.isReadOnly) this.#refuse("QuotaExceeded");
+          if (bytes.length > (this.rules.bodyBytesMax ?? Infinity)) this.#refuse("EntityTooLarge");
           this.onChange(key, bytes);
+          this.archived.delete(key);
           this.objects.set(key, bytes);
         });
       },
       get: (key, range) =>
         run("get", (isFlipped) => {
           const whole = this.objects.get(key);
+          if (whole === undefined && this.rules.hidesAbsence)
+            throw new BucketError("denied", `The simulated bucket denies ${key}`, "AccessDenied");
+          if (whole !== undefined && this.archived.has(key))
+            throw new BucketError("archived", `${key} is in the storage class GLACIER`);
           if (whole === undefined) throw new BucketError("missing", `The bucket has no ${key}`);
           const { start, length } = range ?? { start: 0, length: whole.length };
           if (start + length > whole.length)
@@ -147,6 +175,7 @@ export class SimBucket {
       list: (prefix, options) => run("list", () => this.#list(prefix, options)),
       delete: (key) =>
         run("delete", () => {
+          if (this.rules.refusesDeletions) this.#refuse("RetentionPolicyNotMet");
           if (this.objects.has(key)) this.onChange(key, undefined);
           this.objects.delete(key);
         }),
@@ -164,7 +193,11 @@ export class SimBucket {
     return {
       objects: page
         .filter((key) => !key.endsWith("/"))
-        .map((key) => ({ key, bytes: this.objects.get(key)?.length ?? 0 })),
+        .map((key) => ({
+          key,
+          bytes: this.objects.get(key)?.length ?? 0,
+          ...(this.archived.has(key) && { archive: "GLACIER" }),
+        })),
       folders: page.filter((key) => key.endsWith("/")),
       isTruncated: names.size > limit,
     };

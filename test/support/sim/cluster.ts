@@ -7,6 +7,7 @@ import type { Result } from "../../../src/lib/result.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import type { WriteConcern } from "../../../src/model/produce.ts";
+import type { NodeOptions } from "../../../src/node/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { SimCrash } from "./disk.ts";
 import { isSentOn, SimMember, TICK_MS } from "./member.ts";
@@ -30,6 +31,8 @@ export interface SimClusterOptions {
   readonly bootstrap?: string;
   readonly latencyMsMax?: number;
   readonly freeBytesLimit?: number;
+  /** Called at each start of a node, for its work with a bucket. */
+  readonly bucketOf?: (member: SimMember) => NodeOptions["bucket"];
 }
 
 const PORT = 7000;

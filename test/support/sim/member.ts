@@ -107,6 +107,11 @@ export class SimMember {
     return live.broker;
   }
 
+  /** See `Node.flushBucket`. */
+  flushBucket(): () => boolean {
+    return this.#node?.flushBucket() ?? (() => true);
+  }
+
   get transport(): TappedTransport {
     if (this.#transport === undefined) throw new Error(`${this.id} does not run`);
     return this.#transport;
@@ -225,6 +230,7 @@ export class SimMember {
       featureLevelMax: this.#featureLevelMax,
       settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
       brokerLimits: { ...BROKER_LIMITS, shares: this.listeners?.shares },
+      bucket: options.bucketOf?.(this),
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onReplaced: () => this.listeners?.use(undefined),

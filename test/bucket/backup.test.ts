@@ -70,6 +70,23 @@ describe.skipIf(!hasMinio())("a backup in a bucket", () => {
   );
 
   test(
+    "has the last write of a node that is stopped in order",
+    async () => {
+      using place = placeOf("stop");
+      await using node = await place.start("first", { RF_BACKUP_INTERVAL_MS: "10m" });
+      await node.line("checkpoint_stored");
+      await createTopic(node.url, "orders", 1);
+      await write(node.url, "orders", "last");
+      await node.kill("SIGTERM");
+
+      expect((await place.restore("restored")).code).toBe(0);
+      await using restored = await place.start("restored");
+      expect(await valuesOf(restored.url, "orders")).toEqual(["last"]);
+    },
+    TEST_MS,
+  );
+
+  test(
     "restores the state of a chosen time or index, and refuses one that it lacks",
     async () => {
       using place = placeOf("times");

@@ -126,6 +126,8 @@ export const asDamage =
   (error: unknown): never => {
     const kind = error instanceof BucketError ? error.kind : undefined;
     if (kind === "missing" || kind === "damaged") throw damage(key, `it is ${kind}`);
+    if (kind === "archived")
+      throw damage(key, "it is in a storage class that cannot be read at once");
     throw error;
   };
 

@@ -256,12 +256,12 @@ async function restore(): Promise<void> {
   await fill(node.url, 10 * LOCAL_BYTES, 40e6);
   await settle(node.url);
   await node.kill("SIGTERM");
-  const env = { ...minio.env, RF_BUCKET_ENDPOINT: relay.url };
-  const opened = openBucket(minio.url, env);
-  if (!opened.ok) throw new Error(opened.error);
-  const { bucket, zstd } = opened.value;
+  let { env } = minio;
   /** Lists the backup, and writes the newest checkpoint and the log after it to disk, 8 objects at a time. */
   const download = async (): Promise<void> => {
+    const opened = openBucket(minio.url, env);
+    if (!opened.ok) throw new Error(opened.error);
+    const { bucket, zstd } = opened.value;
     const [clusterId = ""] = await listClusters(bucket);
     const { checkpoints, log } = await contentsOf({ bucket, zstd, clusterId });
     const newest = checkpoints.at(-1);
@@ -287,6 +287,8 @@ async function restore(): Promise<void> {
   };
   for (const delayMs of [0, 30]) {
     relay.delayMs = delayMs;
+    // The relay shares its thread with the download, so it is left out where it adds nothing.
+    if (delayMs > 0) env = { ...env, RF_BUCKET_ENDPOINT: relay.url };
     const [ours, other]: [number[], number[]] = [[], []];
     for (let round = 0; round < ROUNDS; round++) {
       other.push(await afresh(download));

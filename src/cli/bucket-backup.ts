@@ -137,9 +137,13 @@ export class BucketBackup {
 
   /** Names the packs that a restored state needs and the bucket lacks. Returns their number. */
   async checkPacks(packs: NamedPacks): Promise<number> {
-    const { count, keys } = await findMissingPacks(this.#ports.bucket, packs);
+    const { count, keys, archived } = await findMissingPacks(this.#ports.bucket, packs);
     for (const key of keys) this.#voice.complain(`Missing from ${this.#url}: ${key}`);
     if (count > keys.length) this.#voice.complain(`And ${count - keys.length} more packs`);
+    for (const [name, number] of archived)
+      this.#voice.complain(
+        `${number} packs are in the storage class ${name}, which cannot be read at once`,
+      );
     return count;
   }
 

@@ -120,11 +120,13 @@ export const damage = (key: string, why: string): FileError =>
 export const isDamage = (error: unknown): error is FileError =>
   error instanceof FileError && error.kind === "damaged";
 
-/** Returns a function that turns the bucket's error for a missing or damaged object into `damage`. */
+/** Returns a function that turns the bucket's error for a missing, damaged or archived object into `damage`. */
 export const asDamage =
   (key: string) =>
   (error: unknown): never => {
-    const kind = error instanceof BucketError ? error.kind : undefined;
+    if (!(error instanceof BucketError)) throw error;
+    const { kind, message } = error;
+    if (kind === "archived") throw damage(key, message.replace(/^.*? is in /, "it is in "));
     if (kind === "missing" || kind === "damaged") throw damage(key, `it is ${kind}`);
     if (kind === "archived")
       throw damage(key, "it is in a storage class that cannot be read at once");

@@ -3,7 +3,8 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Bucket } from "../../../src/bucket/mod.ts";
+import type { Bucket, Failure } from "../../../src/bucket/mod.ts";
+import { Credentials } from "../../../src/s3/credentials.ts";
 import { openBucket } from "../../../src/s3/mod.ts";
 import { failureOf } from "../../suites/bucket.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
@@ -43,6 +44,31 @@ describe("requests", () => {
     const put = () => bucketAt(url).put("k", new Uint8Array(600_000).fill(7));
     await put().catch(put);
     expect(seen).toEqual(Array(2).fill(["/b1/p/k", true, "600000"]));
+  });
+
+  test("a listing names archived objects, and tells an absent key from a denied one", async () => {
+    const classes = { "p/cold": "DEEP_ARCHIVE", "p/warm": "GLACIER_IR" };
+    const url = serve((request) => {
+      const prefix = new URL(request.url).searchParams.get("prefix");
+      if (prefix === null) return refusal(403, "AccessDenied");
+      const rows = Object.entries(classes)
+        .filter(([key]) => key.startsWith(prefix))
+        .map(
+          ([key, name]) =>
+            `<Contents><Key>${key}</Key><Size>1</Size><StorageClass>${name}</StorageClass></Contents>`,
+        );
+      return new Response(`<List><IsTruncated>false</IsTruncated>${rows.join("")}</List>`);
+    });
+    const bucket = bucketAt(url);
+    expect((await bucket.list("")).objects).toEqual([
+      { key: "cold", bytes: 1, archive: "DEEP_ARCHIVE" },
+      { key: "warm", bytes: 1 },
+    ]);
+    await expect(bucket.get("absent")).rejects.toMatchObject({ kind: "missing" });
+    await expect(bucket.get("warm")).rejects.toMatchObject({
+      kind: "denied",
+      code: "AccessDenied",
+    });
   });
 
   test.each([
@@ -170,6 +196,30 @@ describe("credentials", () => {
     });
     const env = { RF_BUCKET_CREDENTIALS: "instance", AWS_EC2_METADATA_SERVICE_ENDPOINT: service };
     expect(await signerOf(env)()).toBe("of-instance session");
+  });
+
+  test("a failed renewal is reported with the source's code while the old keys serve", async () => {
+    let isRefused = false;
+    const url = serve(() =>
+      isRefused ? refusal(403, "AccessDenied") : Response.json(fields("one", 2000)),
+    );
+    let failure: Failure | undefined;
+    const source = { kind: "container", url, token: undefined, tokenPath: undefined } as const;
+    const credentials = new Credentials(source, (outcome) => {
+      failure = outcome;
+    });
+    const asked = async (): Promise<Failure | undefined> => {
+      expect((await credentials.keys()).accessKeyId).toBe("one");
+      return failure;
+    };
+    expect(await asked()).toBeUndefined();
+    isRefused = true;
+    expect(await waitUntil("the renewal has failed", asked)).toEqual({
+      code: "AccessDenied",
+      message: `The source container gives no credentials for the bucket: ${url} answers 403 AccessDenied`,
+    });
+    isRefused = false;
+    await waitUntil("it has succeeded", async () => (await asked()) === undefined || undefined);
   });
 
   test("a container's keys are renewed, and stay in use while that fails", async () => {

@@ -128,8 +128,6 @@ export const asDamage =
     const { kind, message } = error;
     if (kind === "archived") throw damage(key, message.replace(/^.*? is in /, "it is in "));
     if (kind === "missing" || kind === "damaged") throw damage(key, `it is ${kind}`);
-    if (kind === "archived")
-      throw damage(key, "it is in a storage class that cannot be read at once");
     throw error;
   };
 

@@ -82,7 +82,7 @@ export class BucketBackup {
 
   /** Reads all objects of a cluster. Returns the exit status. */
   async verify(cluster: string | undefined, asJson: boolean): Promise<number> {
-    const { place, contents } = await this.open(cluster);
+    const { place, contents } = await this.#open(cluster);
     const { packs, problems } = await verifyBucket(place, contents);
     const { clusterId } = place;
     const ranges = rangesOf(contents);
@@ -110,6 +110,13 @@ export class BucketBackup {
     return EXIT_CODES.ok;
   }
 
+  /** Lists a backup, and names the checkpoints that a restore cannot use. */
+  async openToRestore(cluster: string | undefined): Promise<Opened> {
+    const opened = await this.#open(cluster);
+    for (const problem of opened.contents.problems) this.#onDamage(problem);
+    return opened;
+  }
+
   /** Whether a restore will name packs, and so needs `--borrow` or `--take-over`. Throws if the target cannot be restored. */
   namesPacks({ place, contents }: Opened, target: Target): Promise<boolean> {
     return namesPacks(place, contents, target);
@@ -126,11 +133,11 @@ export class BucketBackup {
       readonly keeping: (bucket: Bucket) => Bucket;
     },
   ) {
-    const onDamage = (message: string): void =>
-      this.#voice.complain(`${message}. Continuing without it`);
-    for (const problem of contents.problems) onDamage(problem);
     const bucket = into.keeping(place.bucket);
-    const restored = await restoreFrom({ ...place, bucket }, contents, { ...into, onDamage });
+    const restored = await restoreFrom({ ...place, bucket }, contents, {
+      ...into,
+      onDamage: this.#onDamage,
+    });
     this.#voice.progress("");
     return { ...restored, sourceId: place.clusterId };
   }
@@ -196,6 +203,9 @@ export class BucketBackup {
     return { folders, lines: [heading, ...folderLines(folders)] };
   }
 
+  readonly #onDamage = (message: string): void =>
+    this.#voice.complain(`${message}. Continuing without it`);
+
   #printRanges(clusterId: string, ranges: ReturnType<typeof rangesOf>): void {
     if (ranges.length === 0) this.#voice.print(`Cluster ${clusterId}: no complete checkpoint`);
     for (const range of ranges) this.#voice.print(`Cluster ${clusterId}: ${rangeText(range)}`);
@@ -214,7 +224,7 @@ export class BucketBackup {
   }
 
   /** Lists the backup of the wanted cluster, or else of the only one that has not been taken over. */
-  async open(wanted: string | undefined): Promise<Opened> {
+  async #open(wanted: string | undefined): Promise<Opened> {
     const all = await this.#clusters(wanted);
     if (all.length === 1) return this.#read(all[0] ?? "");
     const heirs = await readHeirs(this.#ports.bucket);

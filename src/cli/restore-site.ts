@@ -2,8 +2,17 @@
 //
 //   ayder-restore.partial/data      the new data directory; its files move up at the end, `meta.json` last
 //   ayder-restore.partial/objects   the objects that were downloaded, each after its checksum
+//   ayder-restore.partial/moving    the names of the files that move up before `meta.json`
 
-import { mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Bucket } from "../bucket/mod.ts";
@@ -26,6 +35,7 @@ export class RestoreSite {
   readonly #directory: string;
   readonly #work: string;
   readonly #objects: string;
+  readonly #moving: string;
   readonly #top: NodeFiles;
   readonly #release: () => void;
   #isKeeping = true;
@@ -36,18 +46,19 @@ export class RestoreSite {
     this.#work = join(directory, RESTORE_FOLDER);
     this.data = join(this.#work, "data");
     this.#objects = join(this.#work, "objects");
+    this.#moving = join(this.#work, "moving");
     this.#top = new NodeFiles(directory);
     const names = attempt(`make ${directory}`, () => {
       mkdirSync(directory, MAKE_DIRECTORY);
       return readdirSync(directory);
     });
-    const own = names.includes(RESTORE_FOLDER) ? [RESTORE_FOLDER, LOCK_NAME] : [];
+    const own = names.includes(RESTORE_FOLDER) ? [RESTORE_FOLDER, LOCK_NAME, ...this.#moved()] : [];
     if (names.some((name) => name !== FILE_SYSTEM_DIRECTORY && !own.includes(name)))
       throw new FatalError("data_unusable", `Cannot restore into ${directory}: it is not empty`);
     attempt(`make ${this.#work}`, () => mkdirSync(this.#objects, MAKE_DIRECTORY));
     this.#release = lockDirectory(directory).release;
     attempt(`make ${this.data}`, () => {
-      rmSync(this.data, REMOVE);
+      this.#dropData();
       mkdirSync(this.data, MAKE_DIRECTORY);
     });
   }
@@ -84,8 +95,11 @@ export class RestoreSite {
       this.#dropObjects();
       const move = (name: string): void =>
         renameSync(join(this.data, name), join(this.#directory, name));
-      for (const name of readdirSync(this.data))
-        if (name !== META_FILE && name !== LOCK_NAME) move(name);
+      const names = readdirSync(this.data).filter(
+        (name) => name !== META_FILE && name !== LOCK_NAME,
+      );
+      writeFileSync(this.#moving, names.join("\n"));
+      for (const name of names) move(name);
       this.#top.syncDirectory();
       move(META_FILE);
       rmSync(this.#work, REMOVE);
@@ -97,7 +111,7 @@ export class RestoreSite {
   /** Ends a failed restore. Returns whether downloaded objects stay for the next; otherwise the directory is empty again. */
   abandon(mayResume: boolean): boolean {
     const isKept = mayResume && this.objectCount > 0;
-    rmSync(this.data, REMOVE);
+    this.#dropData();
     if (!isKept) {
       this.#dropObjects();
       rmSync(join(this.#directory, LOCK_NAME), REMOVE);
@@ -105,6 +119,19 @@ export class RestoreSite {
     }
     this.#release();
     return isKept;
+  }
+
+  /** The files that an interrupted `complete` may have moved up. Once `meta.json` has followed, they are a node's. */
+  #moved(): readonly string[] {
+    if (!existsSync(this.#moving) || this.#top.size(META_FILE) !== undefined) return [];
+    const listed = new Set(readFileSync(this.#moving, "utf8").split("\n"));
+    return readdirSync(this.#directory).filter((name) => listed.has(name));
+  }
+
+  #dropData(): void {
+    for (const name of this.#moved()) rmSync(join(this.#directory, name), REMOVE);
+    rmSync(this.#moving, REMOVE);
+    rmSync(this.data, REMOVE);
   }
 
   #dropObjects(): void {

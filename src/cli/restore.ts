@@ -120,7 +120,7 @@ async function fromBucket(
   bucket: BucketBackup,
   target: Target,
 ): Promise<Source> {
-  const opened = await bucket.open(values.cluster);
+  const opened = await bucket.openToRestore(values.cluster);
   if (!values.borrow && !values["take-over"] && (await bucket.namesPacks(opened, target)))
     throw needsFlag();
   const replaced = values["take-over"]

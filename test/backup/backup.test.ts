@@ -548,8 +548,6 @@ test(
     });
     const refused = begin("--data", directory, "--port", "0");
     expect(await refused.exited).toBe(10);
-    expect((await run("restore", file, directory)).text).toContain("it is not empty");
-    rmSync(directory, { recursive: true });
     expect((await run("restore", file, directory)).code).toBe(0);
     await using other = await startNode({ dataDir: directory, env: SMALL_SEGMENTS });
     await expectKept(other.url, TOPIC, stored);

@@ -1,7 +1,7 @@
 // What a restore of a simulated cluster has to read, and what it says of objects that it cannot read.
 
 import { expect, test } from "bun:test";
-import { asDamage } from "../../../src/bucket/backup/stored.ts";
+import { asDamage, readLogs } from "../../../src/bucket/backup/stored.ts";
 import { BucketError, contentsOf } from "../../../src/bucket/mod.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { BucketCluster } from "../../support/sim/bucket-cluster.ts";
@@ -24,14 +24,16 @@ test("the newest checkpoint and its log follow the local size, not the packed hi
   cluster.pass(3000);
 
   const { clusterId } = cluster.leader().replica.self;
-  const { checkpoints, log } = await contentsOf({
-    bucket: store.direct,
-    zstd: SIM_ZSTD,
-    clusterId,
-  });
+  const place = { bucket: store.direct, zstd: SIM_ZSTD, clusterId };
+  const { checkpoints, log } = await contentsOf(place);
 
   const { index = 0, bytes = Infinity } = checkpoints.at(-1) ?? {};
-  const needed = log.reduce((sum, name) => sum + (name.last > index ? name.bytes : 0), bytes);
+  let needed = bytes;
+  for (const [, reading] of readLogs(
+    place,
+    log.filter(({ last }) => last > index),
+  ))
+    needed += (await reading).bytes.length;
   expect(needed).toBeLessThan(3 * LOCAL_BYTES);
   expect(checkpoints.length).toBeLessThan(20);
 });

@@ -20,6 +20,8 @@ export interface PackName {
   readonly topicId: number;
   readonly number: number;
   readonly writer: string;
+  /** Only in the name of a successor. */
+  readonly generation?: number;
 }
 
 /** A leader's claim to its folder. The nonce is drawn like a writer. */
@@ -31,7 +33,7 @@ export interface ClaimName {
 const SIGN_KEY = /^[^/]+\/(claim|named|heir)-(?:(\d{10})-)?([0-9a-f]{16,32})$/;
 const LOG_KEY = /^[^/]+\/log\/(\d{16})-(\d{16})-(\d{16})-([0-9a-f]{8})$/;
 const CHECKPOINT_KEY = /^[^/]+\/checkpoint\/(\d{16})-([0-9a-f]{16})\/(?:\d{10}|done)?$/;
-const PACK_KEY = /^[^/]+\/pack\/(\d{10})\/(\d{10})-([0-9a-f]{16})$/;
+const PACK_KEY = /^[^/]+\/pack\/(\d{10})\/(\d{10})-([0-9a-f]{16})(?:-(\d{10})-[0-9a-f]{16})?$/;
 
 /** The object whose presence says that the cluster has written to this bucket. */
 export const markerKey = (clusterId: string): string => `${clusterId}/cluster`;
@@ -127,12 +129,16 @@ export function packKey(
   return `${packKeysFrom(clusterId, topicId, number)}-${writer}`;
 }
 
-/** Returns `undefined` for a key that `packKey` cannot have returned. */
+/** The key of an object that replaces the pack with this key. It sorts after the pack and its earlier generations. */
+export const successorKey = (key: string, generation: number, writer: string): string =>
+  `${key}-${pad(generation, 10)}-${writer}`;
+
+/** Returns `undefined` for a key that neither `packKey` nor `successorKey` can have returned. */
 export function parsePackKey(key: string): PackName | undefined {
-  const [, topicId, number, writer] = PACK_KEY.exec(key) ?? [];
-  return writer === undefined
-    ? undefined
-    : { topicId: Number(topicId), number: Number(number), writer };
+  const [, topicId, number, writer, generation] = PACK_KEY.exec(key) ?? [];
+  if (writer === undefined) return undefined;
+  const name = { topicId: Number(topicId), number: Number(number), writer };
+  return generation === undefined ? name : { ...name, generation: Number(generation) };
 }
 
 function pad(value: number, digits: number): string {

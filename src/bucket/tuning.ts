@@ -22,6 +22,8 @@ export interface BucketTuning {
   readonly checkpointPartBytes: number;
   /** A checkpoint is abandoned after this time without progress. */
   readonly checkpointStallMs: number;
+  /** A checkpoint waits at least this long for the purge of deleted data, however short its period is. */
+  readonly purgeWaitMsMin: number;
   /** GETs of packs that run at the same time. */
   readonly coldGetsMax: number;
   /** Reads that may wait for the bucket, and the time after which each fails. */
@@ -38,8 +40,11 @@ export interface BucketTuning {
   readonly packsAtOnce: number;
   /** Bytes that a round may scan between two ticks without waiting for the disk. */
   readonly packStepBytes: number;
-  /** A round ends after this many bytes before compression. */
+  /** A round chooses among this many bytes of the oldest records, before compression. */
   readonly roundBytesMax: number;
+  /** Topics with fewer local bytes than this stay local, while together they have at most a share of `localBytes`. */
+  readonly packBytesMin: number;
+  readonly quietShare: number;
   /** A round goes below `localBytes` by this share of it. */
   readonly roundExtraShare: number;
   /** The pause after a round that found nothing to do, unless the local files change. */
@@ -61,6 +66,7 @@ export const BUCKET_TUNING: BucketTuning = {
   checkpointLogBytes: 1 << 30,
   checkpointPartBytes: 8 << 20,
   checkpointStallMs: 600_000,
+  purgeWaitMsMin: 5000,
   coldGetsMax: 16,
   coldWaitsMax: 1024,
   coldWaitMs: 8000,
@@ -71,6 +77,8 @@ export const BUCKET_TUNING: BucketTuning = {
   packsAtOnce: 8,
   packStepBytes: 4 << 20,
   roundBytesMax: 1 << 30,
+  packBytesMin: 4 << 20,
+  quietShare: 1 / 8,
   roundExtraShare: 1 / 16,
   roundIdleMs: 5000,
   packDropMs: 5000,

@@ -47,6 +47,8 @@ export interface PlanArchiveJob {
   readonly source: ArchiveSource;
   /** Pairs of partition key and start offset, for the partitions whose records compaction keeps. Records of all other partitions are dead. */
   readonly floors: Float64Array;
+  /** Whether a batch in which a start offset lies loses its deleted records. Otherwise it is kept whole. */
+  readonly isExact?: boolean;
   /** Where these partitions are in the file. If absent, the job reads all of it. */
   readonly stretches?: readonly Stretch[] | undefined;
 }

@@ -33,6 +33,7 @@ import { OpenFiles } from "./read/open-files.ts";
 import { SegmentReader } from "./read/segment-reader.ts";
 import { type Slab, TailBuffer } from "./read/tail-buffer.ts";
 import type { Floors } from "./reclaim/live-share.ts";
+import type { Purge } from "./reclaim/purge.ts";
 import type { RecoveredLog } from "./recovery/recovery.ts";
 import { replaceFile } from "./run-job.ts";
 import { SegmentSet } from "./segment-set.ts";
@@ -73,6 +74,7 @@ export class SegmentLog {
   readonly jobs: DiskJobs;
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
+  readonly purge: Purge;
   /** Counters of the log's disk activity, which the metrics read. */
   readonly probe = {
     /** Number of writes submitted to the disk, each with one fsync. */
@@ -133,6 +135,7 @@ export class SegmentLog {
     this.jobs = this.#upkeep.jobs;
     this.keys = this.#upkeep.keys;
     this.holds = this.#upkeep.holds;
+    this.purge = this.#upkeep.reclaimer.purge;
     this.keys.seal = () => {
       this.#isSealed = true;
       this.#awaited = this.segments.active;

@@ -52,6 +52,8 @@ export const FEATURE = {
   bucketClaims: 4,
   /** Feature: the leader tells its followers how far the backup is (the control message `uploaded`). */
   uploadReports: 4,
+  /** Feature: a pack can be replaced by a successor without its deleted records, which readers find by listing. */
+  packSuccessors: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -271,6 +271,9 @@ const BUCKET: Choices<BucketTuning> = {
   roundIdleMs: [20],
   packDropMs: [0, 100],
   claimsKept: [1],
+  purgeWaitMsMin: [0, 500],
+  packBytesMin: [0, 3000],
+  quietShare: [0, 0.5],
 };
 
 /** Returns a function that chooses thresholds. Some seeds keep most defaults, because many small values can hide each other's effects. */

@@ -34,6 +34,16 @@ export interface NamedPacks {
   readonly topics: readonly TopicPacks[];
 }
 
+/** The last purge before a checkpoint. */
+export interface Erased {
+  readonly atMs: number;
+  /** The start offsets at that time, of the topics that have packs and deleted records. */
+  readonly topics: readonly {
+    readonly topicId: number;
+    readonly startOffsets: readonly number[];
+  }[];
+}
+
 /** The log entries from `first` to `last`. */
 export interface IndexRange {
   readonly first: number;
@@ -61,6 +71,8 @@ export interface Done extends NamedPacks, Partial<Portrait> {
   readonly shipped: number;
   /** Entries before it that were reclaimed before their upload, or whose objects were lost. */
   readonly gap: IndexRange | null;
+  /** Version 0.3.0 wrote none. */
+  readonly erased?: Erased | undefined;
   /** See `Claims.lineage`. */
   readonly lineage?: string | undefined;
 }

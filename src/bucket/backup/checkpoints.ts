@@ -5,6 +5,7 @@ import { type CheckpointName, checkpointKey } from "../layout.ts";
 import { type Done, encodeDone, packsOf, portraitOf } from "./catalog.ts";
 import type { Found } from "./chain.ts";
 import { claimsOf } from "./claims.ts";
+import { Erasure } from "./erasure.ts";
 import type { Guard } from "./guard.ts";
 import { type Loops, NotNow, rhythmOf, STEP_BYTES } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
@@ -14,7 +15,7 @@ export class Checkpoints {
   readonly #lead: Loops;
   readonly #guard: Guard;
   readonly #shipper: Shipper;
-  #newest: Pick<Done, "applied" | "takenMs" | "bytes"> | undefined;
+  #newest: Pick<Done, "applied" | "bytes"> | undefined;
   /** The time of the log since which a checkpoint is due. */
   #dueMs = Infinity;
 
@@ -40,34 +41,42 @@ export class Checkpoints {
     this.#newest = done;
     // Earlier leaders may have tried in vain.
     this.#dueMs = Math.max((done?.takenMs ?? 0) + rhythmOf(lead.parts).checkpointMs, changedMs);
+    const erasure = new Erasure(lead, done);
     lead.run(async () => {
       for (;;) {
-        await lead.until(() => this.#isDue());
+        await lead.until(() => this.#isDue() || erasure.isDue);
         this.#dueMs = Math.min(this.#dueMs, lead.parts.replica.time.now());
-        await lead.persist("checkpoint", () => this.#take());
+        await erasure.prepare(() => this.#isUrgent());
+        if (this.#isDue() || erasure.isAhead) await lead.persist("checkpoint", () => this.#take(erasure));
         this.#dueMs = Infinity;
       }
     });
+  }
+
+  #isUrgent(): boolean {
+    return this.#newest === undefined || this.#shipper.flaw !== undefined;
   }
 
   #isDue(): boolean {
     const { parts } = this.#lead;
     const { replica, tuning } = parts;
     const newest = this.#newest;
-    if (newest === undefined || this.#shipper.flaw !== undefined) return true;
+    if (newest === undefined || this.#isUrgent()) return true;
     if (replica.appliedIndex <= newest.applied.index) return false;
     const logBytes = this.#shipper.bytes;
     if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
     // A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since.
-    if (logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes)
-      return true;
-    return replica.time.now() - newest.takenMs >= rhythmOf(parts).checkpointMs;
+    return (
+      logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes
+    );
   }
 
-  async #take(): Promise<void> {
+  async #take(erasure: Erasure): Promise<void> {
     const lead = this.#lead;
     const { broker, logger, replica, status, writer } = lead.parts;
     await this.#guard.permit();
+    if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
+      await erasure.passIndex();
     lead.check();
     const opened = broker.backup();
     if (!opened.ok) throw new NotNow(opened.error.message);
@@ -75,7 +84,9 @@ export class Checkpoints {
     lead.onEnd = stream.close;
     const { flaw, logFrom, shipped, bytes: logBytes } = this.#shipper;
     const applied = replica.appliedChain;
+    const { erased, onStored } = erasure.note();
     const moment = {
+      erased,
       applied,
       takenMs: replica.time.now(),
       logFrom,
@@ -92,6 +103,7 @@ export class Checkpoints {
       const done = { ...moment, ...(await this.#upload(stream, name)) };
       await this.#put(checkpointKey(lead.clusterId, name, "done"), encodeDone(done));
       this.#newest = done;
+      onStored();
       this.#shipper.bytes -= logBytes;
       if (this.#shipper.flaw === flaw) this.#shipper.flaw = undefined;
       else if (this.#shipper.flaw) this.#shipper.flaw.sinceMs = done.takenMs;

@@ -44,12 +44,12 @@ export async function findMissingPacks(bucket: Bucket, named: NamedPacks): Promi
   const archived = new Map<string, number>();
   let count = 0;
   for (const folder of foldersOf(named)) {
-    // Both sequences are in the order of the keys.
+    // Both sequences are in the order of the keys. The key of a successor begins with that of its pack.
     const listing = listAll(bucket, packFolder(folder));
     let listed = await listing.next();
     for (const key of keysIn(named, folder)) {
       while (!listed.done && listed.value.key < key) listed = await listing.next();
-      if (listed.value?.key === key) {
+      if (listed.value?.key.startsWith(key)) {
         const { archive } = listed.value;
         if (archive !== undefined) archived.set(archive, (archived.get(archive) ?? 0) + 1);
         continue;

@@ -17,21 +17,25 @@ import type { Guard } from "./guard.ts";
 import { ownerOf, readHeirs, recordOnlySource } from "./heirs.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
 import { judgeBy, listPacks } from "./named-packs.ts";
+import { Trimmer } from "./trimmer.ts";
 
 /** The deletions of one term. */
 export class Sweeper {
   readonly lead: Loops;
   readonly #guard: Guard;
+  readonly #trimmer: Trimmer;
   /** When all packs were last listed, and the index of the horizon then. */
   #listed = { atMs: -Infinity, index: 0 };
 
   constructor(lead: Loops, guard: Guard) {
     this.lead = lead;
     this.#guard = guard;
+    this.#trimmer = new Trimmer(lead, guard);
   }
 
   start(): void {
     const { lead } = this;
+    this.#trimmer.start();
     lead.run(async () => {
       for (;;) {
         const { sweepMs } = rhythmOf(lead.parts);
@@ -60,6 +64,7 @@ export class Sweeper {
     if (horizon !== undefined) {
       await this.deletePacks(horizon);
       for (const folder of inherited) await this.#sweepInherited(folder, horizon);
+      this.#trimmer.want(horizon, [clusterId, ...inherited]);
     }
     this.#listed = { atMs: nowMs, index };
   }

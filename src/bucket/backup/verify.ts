@@ -5,6 +5,7 @@ import { KEYED_TABLE } from "../../model/keyed-commands.ts";
 import { decodeSeries } from "../../model/pack-commands.ts";
 import { logFolder, logKey, type PackName, packKey } from "../layout.ts";
 import { isBlock, parseBlock, parseHead, parseTable } from "../packs/format.ts";
+import { readPack } from "../packs/versions.ts";
 import { readDone } from "./catalog.ts";
 import {
   asDamage,
@@ -118,7 +119,7 @@ async function verifyPack(
   key: string,
   name: PackName,
 ): Promise<void> {
-  const bytes = await bucket.get(key).catch(asDamage(key));
+  const bytes = await readPack(bucket, key, (found) => bucket.get(found)).catch(asDamage(key));
   const head = parseHead(bytes, name);
   if (head === undefined) throw damage(key, "its directory is damaged");
   for (const [partition, row] of head.rows.entries()) {

@@ -1,4 +1,4 @@
-// Keeps what was read from packs, within a number of bytes. Packs never change, so nothing in it becomes wrong.
+// Keeps what was read from packs, within a number of bytes. Objects never change, so nothing in it becomes wrong.
 
 import type { BucketStatus } from "../parts.ts";
 
@@ -54,13 +54,13 @@ export class PackCache {
   }
 
   set(name: string, value: unknown, bytes: number): void {
-    this.#delete(name);
+    this.delete(name);
     this.#count(bytes + ENTRY_BYTES);
     while (this.#bytes > this.bytesMax) {
       const isSpent = this.#spentBytes > this.bytesMax / SPENT_SHARES || this.#fresh.size === 0;
       const [oldest] = (isSpent ? this.#spent : this.#fresh).keys();
       if (oldest === undefined) break;
-      this.#delete(oldest);
+      this.delete(oldest);
     }
     this.#fresh.set(name, { value, bytes: bytes + ENTRY_BYTES });
   }
@@ -74,7 +74,7 @@ export class PackCache {
     this.#spentBytes += entry.bytes;
   }
 
-  #delete(name: string): void {
+  delete(name: string): void {
     const spent = this.#spent.get(name);
     this.#spentBytes -= spent?.bytes ?? 0;
     this.#count(-((spent ?? this.#fresh.get(name))?.bytes ?? 0));

@@ -11,7 +11,7 @@ import { PARTITIONS_PER_TOPIC_MAX, RecordCursor, type RecordSlice } from "../../
 import type { Topic } from "../../topics/mod.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError, isMissing } from "../port.ts";
-import type { PackFinder } from "./finder.ts";
+import { followingSuccessors, type PackFinder } from "./finder.ts";
 import type { PackedRange } from "./format.ts";
 import { isDamaged } from "./gets.ts";
 
@@ -144,7 +144,7 @@ export class PackExpiry implements PackedFloors {
   /** Turns a failure of the bucket into a refusal. */
   async #attempt<T>(act: () => Promise<T>): Promise<Result<T, Refusal>> {
     try {
-      const value = await act();
+      const value = await followingSuccessors(act);
       return this.#isClosed ? fail(refuse("not_ready", "The log was closed")) : succeed(value);
     } catch (error) {
       if (error instanceof ColdFailure) return fail(error.refusal);

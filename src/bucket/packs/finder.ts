@@ -5,10 +5,10 @@ import type { StoredSlice } from "../../log/mod.ts";
 import { ColdFailure } from "../../model/cold-reads.ts";
 import { markerKey, packFolder, packKey, packKeysFrom, parsePackKey } from "../layout.ts";
 import type { BucketParts } from "../parts.ts";
-import { BucketError, isMissing, listAll } from "../port.ts";
+import { BucketError, type ByteRange, isMissing, listAll } from "../port.ts";
 import { PackCache } from "./cache.ts";
 import {
-  headBytes,
+  HEAD_BYTES_MAX,
   isBlock,
   type PackBlock,
   type PackedRange,
@@ -21,6 +21,7 @@ import {
   tableBytes,
 } from "./format.ts";
 import { isDamaged, PackGets } from "./gets.ts";
+import { oldestVersion, readPack } from "./versions.ts";
 
 /** The blocks of one partition in one pack. */
 export interface Run {
@@ -30,6 +31,16 @@ export interface Run {
   readonly key: string;
   readonly blocks: readonly PackBlock[];
 }
+
+/** The directory of the object that has a pack's records. */
+interface StoredHead extends PackHead {
+  readonly key: string;
+  /** The first bytes of the object, if it is so small that they have some of its runs. */
+  readonly first: Uint8Array | undefined;
+}
+
+/** A successor has replaced the object that was being read. */
+class Replaced extends Error {}
 
 /** A block, and the run that it belongs to. */
 export interface FoundBlock {
@@ -45,6 +56,8 @@ export interface BlockSearch {
   readonly offset: number;
   /** Looks at `lastMs` or `bytesEnd`. Once it holds, it must hold for all later ranges. */
   readonly isReached?: (range: PackedRange) => boolean;
+  /** Whether the record at `offset` itself is wanted. The search then fails if it is erased. */
+  readonly isExact?: boolean;
   /** The number of the pack that is tried first. */
   readonly guess?: number | undefined;
 }
@@ -55,11 +68,26 @@ export const OBJECT_BYTES = 128;
 /** The name of a block in the cache. */
 export const blockName = ({ run, block }: FoundBlock): string => `${run.key} ${block.position}`;
 
+/** Repeats a search and its reads until no successor replaces their pack meanwhile. */
+export async function followingSuccessors<T>(read: (isFirst: boolean) => Promise<T>): Promise<T> {
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await read(isFirst);
+    } catch (error) {
+      if (!(error instanceof Replaced)) throw error;
+    }
+  }
+}
+
+/** So many small packs are fetched ahead of a reader. */
+const SMALL_PACKS_AHEAD = 8;
+
 const isLost = (error: unknown): error is BucketError => isMissing(error) || isDamaged(error);
 
 /**
  * Reads the directories, tables and blocks of packs through one cache. Its methods reject with `BucketError`; `find` and
- * `records` also with a `ColdFailure`, which names a lost pack and the next readable offset.
+ * `records` also with a `ColdFailure`, which names a lost pack and the next readable offset. Both must run within
+ * `followingSuccessors`.
  */
 export class PackFinder {
   readonly cache: PackCache;
@@ -73,15 +101,21 @@ export class PackFinder {
   }
 
   /** The directory of a pack. A pack that the state does not name is `missing`. */
-  head(topicId: number, number: number): Promise<PackHead> {
+  head(topicId: number, number: number): Promise<StoredHead> {
     const pack = this.#packOf(topicId, number);
     if (pack === undefined)
       return Promise.reject(new BucketError("missing", `Pack ${number} was dropped`));
-    const length = headBytes(this.#parts.replica.state.byId(topicId)?.partitions ?? 0);
+    const range = { start: 0, length: HEAD_BYTES_MAX };
+    const read = (key: string): Promise<StoredHead> =>
+      this.gets.verified(key, range, (bytes) => {
+        const head = parseHead(bytes, pack);
+        const isSmall = head?.rows.every((row) => row.blocks <= 1 && row.position < bytes.length);
+        return head && { ...head, key, first: isSmall ? bytes : undefined };
+      });
     return this.cache.load(
       pack.key,
-      () => this.gets.verified(pack.key, { start: 0, length }, (bytes) => parseHead(bytes, pack)),
-      ({ rows }) => rows.length * OBJECT_BYTES,
+      () => readPack(this.#parts.bucket, pack.key, read),
+      ({ rows, first }) => rows.length * OBJECT_BYTES + (first?.length ?? 0),
     );
   }
 
@@ -114,6 +148,14 @@ export class PackFinder {
       throw await this.#failure(error, { topicId, partition, number: low }, resumes);
     }
     if (head === undefined || row === undefined) return undefined;
+    // Only a borrower, or the restore of an old backup file, can want records that a successor lacks.
+    if (search.isExact && row.firstOffset > offset && parsePackKey(head.key)?.generation)
+      throw lostFailure("records_missing", `${head.key} of the bucket lacks erased records`, {
+        key: head.key,
+        partition,
+        nextOffset: row.firstOffset,
+      });
+    if (row.blocks === 0) return this.find({ ...search, offset: row.nextOffset });
     const run = await this.#run(head, partition, row);
     const block = run.blocks.find(holds);
     return block && { run, block };
@@ -132,21 +174,51 @@ export class PackFinder {
     };
     const range = { start: block.position, length: block.length };
     const make = () =>
-      this.gets.verified(run.key, range, parse, begun).catch(async (error: unknown) => {
-        const resumes = (isMissing(error) ? (run.blocks.at(-1) ?? block) : block).nextOffset;
-        throw await this.#failure(error, run, resumes);
-      });
+      this.gets
+        .verified(run.key, range, parse, begun ?? this.#held(run, range))
+        .catch(async (error: unknown) => {
+          const resumes = (isMissing(error) ? (run.blocks.at(-1) ?? block) : block).nextOffset;
+          throw await this.#failure(error, run, resumes);
+        });
     const bytesOf = ({ length }: readonly StoredSlice[]) =>
       block.plainBytes + length * OBJECT_BYTES;
     return this.cache.load(blockName(found), make, bytesOf);
   }
 
-  async #run({ topicId, number }: PackHead, partition: number, row: PackRow): Promise<Run> {
-    const place = { topicId, partition, number, key: this.#packOf(topicId, number)?.key ?? "" };
-    if (row.blocks === 0 || place.key === "") return { ...place, blocks: [] };
+  /** Fetches a range of a run. */
+  get(run: Run, range: ByteRange): Promise<Uint8Array> {
+    return this.#held(run, range) ?? this.gets.get(run.key, range);
+  }
+
+  /** Fetches the packs after a small one, which are likely to be small too. Each then takes one GET. */
+  fetchAfter(run: Run): void {
+    if (this.#cachedHead(run)?.first === undefined) return;
+    for (let ahead = 1; ahead <= SMALL_PACKS_AHEAD && !this.gets.isBusy; ahead++)
+      this.head(run.topicId, run.number + ahead).catch(() => undefined);
+  }
+
+  /** A range that has come with the directory. */
+  #held(place: Omit<Run, "blocks">, { start, length }: ByteRange): Promise<Uint8Array> | undefined {
+    const first = this.#cachedHead(place)?.first;
+    if (first === undefined || start + length > first.length) return undefined;
+    return Promise.resolve(first.slice(start, start + length));
+  }
+
+  #cachedHead({ topicId, number, key }: Omit<Run, "blocks">): StoredHead | undefined {
+    const head = this.cache.get<StoredHead>(this.#packOf(topicId, number)?.key ?? "");
+    return head?.key === key ? head : undefined;
+  }
+
+  async #run({ topicId, number, key }: StoredHead, partition: number, row: PackRow): Promise<Run> {
+    const place = { topicId, partition, number, key };
     const range = { start: row.position, length: tableBytes(row.blocks) };
     const make = async (): Promise<Run> => {
-      const blocks = await this.gets.verified(place.key, range, (bytes) => parseTable(bytes, row));
+      const blocks = await this.gets.verified(
+        key,
+        range,
+        (bytes) => parseTable(bytes, row),
+        this.#held(place, range),
+      );
       return { ...place, blocks };
     };
     try {
@@ -158,7 +230,7 @@ export class PackFinder {
   }
 
   /** The directory of the first pack in `[from, to)` that is not lost. */
-  async #readable(topicId: number, from: number, to: number): Promise<PackHead | undefined> {
+  async #readable(topicId: number, from: number, to: number): Promise<StoredHead | undefined> {
     for (let number = from; number < to; ) {
       try {
         return await this.head(topicId, number);
@@ -178,7 +250,8 @@ export class PackFinder {
       const after = packKeysFrom(clusterId, topicId, from);
       for await (const { key } of listAll(bucket, packFolder(clusterId, topicId), after)) {
         const number = parsePackKey(key)?.number ?? -1;
-        if (this.#packOf(topicId, number)?.key === key) return number;
+        const named = this.#packOf(topicId, number)?.key;
+        if (named !== undefined && key.startsWith(named)) return number;
       }
     }
     return Infinity;
@@ -187,12 +260,19 @@ export class PackFinder {
   /** Turns the error of a lost pack into its failure. Other errors stay as they are. */
   async #failure(
     error: unknown,
-    { topicId, partition, number }: Pick<Run, "topicId" | "partition" | "number">,
+    { topicId, partition, number, key: read }: Omit<Run, "blocks" | "key"> & { key?: string },
     nextOffset: number,
   ): Promise<unknown> {
     const pack = this.#packOf(topicId, number);
     if (!isLost(error) || pack === undefined) return error;
     const { key, clusterId } = pack;
+    if (isMissing(error) && read !== undefined) {
+      const stored = await oldestVersion(this.#parts.bucket, key);
+      if (stored !== undefined && stored !== read) {
+        this.cache.delete(key);
+        return new Replaced();
+      }
+    }
     // A reader skips what is called missing, so a wrong setting must not look like that.
     if (isMissing(error)) {
       const marker = markerKey(clusterId);
@@ -203,8 +283,7 @@ export class PackFinder {
     const [code, what] = isMissing(error)
       ? (["records_missing", "is missing"] as const)
       : (["records_damaged", "is damaged"] as const);
-    const message = `Object ${key} of the bucket ${what}: continue reading partition ${partition} at offset ${nextOffset}`;
-    return new ColdFailure(code, message, { key, partition, nextOffset });
+    return lostFailure(code, `${key} of the bucket ${what}`, { key, partition, nextOffset });
   }
 
   #packedEnd({ topicId, partition }: BlockSearch): number {
@@ -219,4 +298,13 @@ export class PackFinder {
     const { clusterId, writer } = series;
     return { topicId, number, writer, clusterId, key: packKey(clusterId, topicId, number, writer) };
   }
+}
+
+function lostFailure(
+  code: "records_missing" | "records_damaged",
+  what: string,
+  lost: { readonly key: string; readonly partition: number; readonly nextOffset: number },
+): ColdFailure {
+  const message = `Object ${what}: continue reading partition ${lost.partition} at offset ${lost.nextOffset}`;
+  return new ColdFailure(code, message, lost);
 }

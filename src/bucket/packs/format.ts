@@ -2,10 +2,12 @@
 // A reader needs three ranges: the head (header and directory), the table of its partition, and the blocks that it wants.
 // Every parser returns undefined for damaged bytes. docs/format.md describes the layout.
 
+import { assert } from "../../lib/assert.ts";
 import { ByteWriter, getU64, viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { partitionKey, type StoredSlice, slicesOfKept } from "../../log/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
+import type { Zstd } from "../port.ts";
 
 const MAGIC_LOW = 0x45_44_59_41; // "AYDE"
 const MAGIC_HIGH = 0x4b_43_41_50; // "PACK"
@@ -77,6 +79,9 @@ export interface NewRun extends Pick<PackRow, "firstOffset" | "bytesBelow" | "la
 export const headBytes = (partitions: number): number =>
   HEADER_BYTES + partitions * ROW_BYTES + CHECKSUM_BYTES;
 
+/** Every pack has at least this size. */
+export const HEAD_BYTES_MAX = headBytes(PARTITIONS_PER_TOPIC_MAX);
+
 /** Size of a table with this many blocks. */
 export const tableBytes = (blocks: number): number =>
   blocks === 0 ? 0 : blocks * TABLE_ROW_BYTES + CHECKSUM_BYTES;
@@ -120,8 +125,38 @@ export function encodePack(identity: PackIdentity, runs: readonly NewRun[]): Uin
     }
   }
   head.u32(crc32(head.written()));
-  pieces.push(new Uint8Array(Math.max(0, headBytes(PARTITIONS_PER_TOPIC_MAX) - position)));
+  pieces.push(new Uint8Array(Math.max(0, HEAD_BYTES_MAX - position)));
   return pieces;
+}
+
+/** Copying a byte counts as this fraction of scanning one. */
+const COPY_COST = 1 / 4;
+
+/** Copies the pieces of a pack into one array, in steps. */
+export async function joinPack(
+  pieces: readonly Uint8Array[],
+  spend: (bytes: number) => Promise<void>,
+): Promise<Uint8Array> {
+  const whole = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    whole.set(piece, at);
+    at += piece.length;
+    await spend(piece.length * COPY_COST);
+  }
+  return whole;
+}
+
+/** Compresses a block, and verifies the result: a pack is the only copy of its records. */
+export async function compressBlock(
+  zstd: Zstd,
+  plain: Uint8Array,
+): Promise<Pick<NewBlock, "bytes" | "checksum" | "plainBytes">> {
+  const bytes = await zstd.compress(plain);
+  const checksum = crc32(bytes);
+  const again = await zstd.decompress(bytes, plain.length);
+  assert(Buffer.compare(again, plain) === 0, "A block must decompress to its records");
+  return { bytes, checksum, plainBytes: plain.length };
 }
 
 //   each: next offset u64 | bytes end u64 | last ms u64 | length u32 | plain bytes u32 | checksum of the block u32

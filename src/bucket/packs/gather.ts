@@ -1,9 +1,11 @@
-// The first half of a round: measures by how much the local files exceed their budget, and reads the oldest ones once, for all
-// partitions together. It works in small steps, and needs no disk space.
+// The first half of a round: measures by how much the local files exceed their budget, and reads the oldest records of
+// some topics. It works in small steps, and needs no disk space.
 
 import { DamagedRecords } from "../../lib/fatal.ts";
 import { isReleased, type LiveSegment, shareOf } from "../../log/mod.ts";
+import type { Topic } from "../../topics/mod.ts";
 import type { BucketParts } from "../parts.ts";
+import { addMovable, largestOf, type Movable, quietOf } from "./choice.ts";
 import { Gathered } from "./gathered.ts";
 import type { Pace } from "./pace.ts";
 
@@ -11,10 +13,16 @@ import type { Pace } from "./pace.ts";
 interface Surplus {
   readonly files: readonly LiveSegment[];
   readonly bytes: number;
+  /** Whether the disk is short of space. */
+  readonly isShort: boolean;
+  readonly movable: Movable;
 }
 
 /** Looking at one partition in an index takes about as long as scanning this many bytes. */
 const RANGE_COST_BYTES = 512;
+
+/** A leader has fallen behind if its surplus exceeds the budget, and this many of the largest rounds. */
+const BEHIND_ROUNDS = 4;
 
 const indexCost = (file: LiveSegment): number => [...file.index.ranges()].length * RANGE_COST_BYTES;
 
@@ -24,22 +32,43 @@ function restingBytes(file: LiveSegment, { floorOf }: Gathered): number {
   return 2 * keptBytes <= file.position ? keptBytes : file.position;
 }
 
-/** Gathers the records of one round, and sets `backlogBytes`. Gathers nothing while the local files are within their budget. */
-export async function gather(parts: BucketParts, pace: Pace): Promise<Gathered> {
+/**
+ * Gathers the records of one round, and sets `backlogBytes`. Gathers nothing while the local files are within their budget.
+ * @param memoryShare The memory that a byte of records is expected to take.
+ */
+export async function gather(
+  parts: BucketParts,
+  pace: Pace,
+  memoryShare: number,
+): Promise<Gathered> {
   const { settings, status, tuning } = parts;
   const gathered = new Gathered(parts);
   const surplus = await surplusOf(parts, gathered, pace);
-  status.backlogBytes = surplus.bytes;
-  if (surplus.bytes === 0 || status.fence !== undefined) return gathered;
+  const { files, movable, isShort } = surplus;
+  const quietBytes = isShort ? 0 : settings.localBytes * tuning.quietShare;
+  const quiet = quietOf(movable, tuning.packBytesMin, quietBytes);
+  for (const topic of quiet) movable.delete(topic);
+  status.backlogBytes = quiet.length > 0 && movable.size === 0 ? 0 : surplus.bytes;
+  if (surplus.bytes === 0 || movable.size === 0 || status.fence !== undefined) return gathered;
   // Going below the budget makes fewer and larger packs.
-  let left = surplus.bytes + settings.localBytes * tuning.roundExtraShare;
-  for (const file of surplus.files) {
-    if (left <= 0 || isFull(parts, gathered)) break;
-    left -= restingBytes(file, gathered);
-    await scan(parts, file, gathered, pace);
-    left += restingBytes(file, gathered);
-    await pace.spend(3 * indexCost(file));
+  const wantedBytes = surplus.bytes + settings.localBytes * tuning.roundExtraShare;
+  const windowBytes = Math.min(wantedBytes, tuning.roundBytesMax);
+  const take = async (topics: Iterable<Topic>, some: readonly LiveSegment[]): Promise<void> => {
+    gathered.chosen = new Set(topics);
+    for (const file of some) {
+      if (gathered.plainBytes >= windowBytes || isFull(parts, gathered)) break;
+      await scan(parts, file, gathered, pace);
+      await pace.spend(indexCost(file));
+    }
+  };
+  // With few topics in a round the files are read more often, which a leader that falls behind cannot afford.
+  const behindBytes = Math.max(settings.localBytes, BEHIND_ROUNDS * tuning.roundBytesMax);
+  if (!isShort && surplus.bytes <= behindBytes) {
+    const oldest = await oldestOf(parts, surplus, windowBytes, pace);
+    await take(largestOf(oldest.movable, settings.memoryBytes / 4 / memoryShare), oldest.files);
   }
+  // The next records of the chosen topics may also be damaged.
+  if (gathered.topics.size === 0) await take(movable.keys(), files);
   gathered.closeBlocks();
   while (gathered.fullBlocks > 0) await pace.after(gathered.compress());
   return gathered;
@@ -53,17 +82,45 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
   const sizeOf = (file: LiveSegment): number => (file.isDerived ? file.position : file.fileBytes);
   const total = all.reduce((sum, file) => sum + sizeOf(file), 0);
   const budget = Math.min(settings.localBytes, total + freeBytes - 2 * reserveBytes);
-  if (total <= budget) return { files: [], bytes: 0 };
+  if (total <= budget) return { files: [], bytes: 0, isShort: false, movable: new Map() };
   // Packing the segments that stay for readers of entries would free nothing.
   const lastIndex = Math.min(log.holds.spareIndex(), replica.appliedIndex);
   const files = all.filter((file) => file.isDerived && isReleased(file, lastIndex));
   const fixed = files.reduce((sum, file) => sum - file.position, total);
-  let movable = 0;
+  const movable: Movable = new Map();
+  let resting = 0;
   for (const file of files) {
-    movable += restingBytes(file, gathered);
+    resting += restingBytes(file, gathered);
+    addMovable(parts, file, movable);
+    await pace.spend(2 * indexCost(file));
+  }
+  const bytes = Math.max(0, Math.min(resting, fixed + resting - budget));
+  return { files, bytes, isShort: budget < settings.localBytes, movable };
+}
+
+/** The oldest files that have `windowBytes` of the movable topics, and what each of these has in them. */
+async function oldestOf(
+  parts: BucketParts,
+  surplus: Surplus,
+  windowBytes: number,
+  pace: Pace,
+): Promise<Pick<Surplus, "files" | "movable">> {
+  const files: LiveSegment[] = [];
+  const movable: Movable = new Map();
+  let sum = 0;
+  for (const file of surplus.files) {
+    if (sum >= windowBytes) break;
+    const own: Movable = new Map();
+    addMovable(parts, file, own);
+    for (const [topic, bytes] of own) {
+      if (!surplus.movable.has(topic)) continue;
+      movable.set(topic, (movable.get(topic) ?? 0) + bytes);
+      sum += bytes;
+    }
+    files.push(file);
     await pace.spend(indexCost(file));
   }
-  return { files, bytes: Math.max(0, Math.min(movable, fixed + movable - budget)) };
+  return { files, movable };
 }
 
 /** A round has half of the memory. Its blocks exist twice while a pack is put together. */

@@ -14,7 +14,7 @@ import { hideAborted } from "../../model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX, RecordCursor } from "../../model/record.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { BucketParts } from "../parts.ts";
-import type { NewBlock, NewRun } from "./format.ts";
+import { compressBlock, type NewBlock, type NewRun } from "./format.ts";
 
 /** Approximate memory of the objects of a run or a block. */
 const OVERHEAD_BYTES = 256;
@@ -44,10 +44,14 @@ export class Gathered {
   /** The runs by topic and partition. */
   readonly topics = new Map<Topic, Map<number, Run>>();
   memoryBytes = 0;
+  /** The most memory so far. Blocks that are not full are not compressed. */
+  peakBytes = 0;
   /** Bytes of all blocks before compression. */
   plainBytes = 0;
   /** The first offset of a batch whose checksum did not match. Its partition ends before it. */
   damagedOffset: number | undefined;
+  /** The topics of this round. */
+  chosen: ReadonlySet<Topic> = new Set();
   readonly #parts: Pick<BucketParts, "replica" | "zstd" | "tuning">;
   readonly #full: PlainBlock[] = [];
   readonly #header = newEntryHeader();
@@ -75,7 +79,7 @@ export class Gathered {
   /** Whether the records of a partition are gathered. */
   wants(key: number): boolean {
     const topic = this.#topicOf(key);
-    return topic !== undefined && isPackable(topic);
+    return topic !== undefined && this.chosen.has(topic) && isPackable(topic);
   }
 
   /** Takes a record batch of an applied entry, if it is the next of its partition. */
@@ -134,21 +138,17 @@ export class Gathered {
     for (const runs of this.topics.values()) for (const run of runs.values()) this.#close(run);
   }
 
-  /** Compresses some of the full blocks, and verifies the result: a pack will be the only copy of its records. */
+  /** Compresses some of the full blocks. */
   async compress(): Promise<void> {
     const { zstd, tuning } = this.#parts;
     const compressed = await Promise.all(
-      this.#full.splice(0, tuning.packBlocksAtOnce).map(async (block) => {
-        const plain = block.writer.written();
-        const bytes = await zstd.compress(plain);
-        const checksum = crc32(bytes);
-        const again = await zstd.decompress(bytes, plain.length);
-        assert(Buffer.compare(again, plain) === 0, "A block must decompress to its records");
-        return { ...block, bytes, checksum };
-      }),
+      this.#full.splice(0, tuning.packBlocksAtOnce).map(async (block) => ({
+        ...block,
+        ...(await compressBlock(zstd, block.writer.written())),
+      })),
     );
     for (const { run, writer, ...block } of compressed) {
-      run.blocks.push({ ...block, plainBytes: writer.length });
+      run.blocks.push(block);
       this.memoryBytes += OVERHEAD_BYTES + block.bytes.length - writer.bytes.length;
     }
   }
@@ -184,6 +184,7 @@ export class Gathered {
     const { bytes } = open.writer;
     if (bytes.length !== before) open.view = viewOf(bytes);
     this.memoryBytes += bytes.length - before;
+    this.peakBytes = Math.max(this.peakBytes, this.memoryBytes);
     return { bytes, view: open.view, at };
   }
 

@@ -49,6 +49,7 @@ export class ReadAhead {
     }
     if (before === undefined) return;
     cache.spend(before.name);
+    this.#finder.fetchAfter(run);
     const share = cache.bytesMax / (CACHE_SHARES * Math.max(1, this.#replays));
     // The reader gets the error when it comes to the block.
     this.#fetch(found, Math.min(2 * passedBytes, tuning.coldAheadBytesMax, share)).catch(ignore);
@@ -101,7 +102,7 @@ export class ReadAhead {
     const [first, last] = [blocks[0], blocks.at(-1)];
     if (first === undefined || last === undefined) return;
     const start = first.position;
-    const all = this.#finder.gets.get(run.key, {
+    const all = this.#finder.get(run, {
       start,
       length: last.position + last.length - start,
     });

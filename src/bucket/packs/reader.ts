@@ -8,7 +8,14 @@ import type { Scope } from "../../model/scopes.ts";
 import { type SharedLimit, Shares } from "../../model/shares.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
-import { blockName, type FoundBlock, OBJECT_BYTES, type PackFinder, type Run } from "./finder.ts";
+import {
+  blockName,
+  type FoundBlock,
+  followingSuccessors,
+  OBJECT_BYTES,
+  type PackFinder,
+  type Run,
+} from "./finder.ts";
 import type { PackedRange } from "./format.ts";
 import { tooManyReads } from "./gets.ts";
 import { ReadAhead } from "./read-ahead.ts";
@@ -55,7 +62,7 @@ export class PackReader implements ColdRecords {
     const found = this.#known(request);
     const slices = found && this.#finder.cache.get<readonly RecordSlice[]>(blockName(found));
     if (found === undefined || slices === undefined)
-      return this.#bound(request.topicId, () => this.#load(request));
+      return this.#bound(request.topicId, (isFirst) => this.#load(request, isFirst));
     this.#parts.status.cacheHits += 1;
     this.#ahead.touch(found);
     return wantedOf(slices, request);
@@ -89,12 +96,13 @@ export class PackReader implements ColdRecords {
     this.#waits.clear();
   }
 
-  async #load(request: ColdRead): Promise<readonly RecordSlice[]> {
+  async #load(request: ColdRead, isFirst: boolean): Promise<readonly RecordSlice[]> {
     const { topicId, partition, offset } = request;
     const before = this.#recent(request).find(({ blocks }) => blocks.at(-1)?.nextOffset === offset);
     const guess = before && before.number + 1;
     const found =
-      this.#known(request) ?? (await this.#finder.find({ topicId, partition, offset, guess }));
+      (isFirst ? this.#known(request) : undefined) ??
+      (await this.#finder.find({ topicId, partition, offset, guess, isExact: true }));
     // The broker ignores this if the records were deleted meanwhile.
     if (found === undefined || found.block.firstOffset > offset)
       throw unavailable(`No pack has offset ${offset} of partition ${partition}`);
@@ -126,7 +134,7 @@ export class PackReader implements ColdRecords {
   }
 
   /** Limits the number and the time of waits, and turns the bucket's errors into a reader's. */
-  #bound<T>(topicId: number, work: () => Promise<T>): Promise<T> {
+  #bound<T>(topicId: number, work: (isFirst: boolean) => Promise<T>): Promise<T> {
     const { replica, tuning } = this.#parts;
     if (this.#isClosed) return Promise.reject(unavailable(CLOSED));
     const scope = this.#shares.ownerOfName(replica.state.byId(topicId)?.name ?? "");
@@ -135,7 +143,7 @@ export class PackReader implements ColdRecords {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const wait = { scope, sinceMs: replica.clock.monotonicMs(), reject };
     this.#waits.add(wait);
-    void work()
+    void followingSuccessors(work)
       .finally(() => this.#end(wait))
       .then(resolve, (error: unknown) =>
         reject(error instanceof BucketError ? unavailable(error.message) : error),

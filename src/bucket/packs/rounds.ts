@@ -11,10 +11,20 @@ import { Backoff } from "../backoff.ts";
 import { packKey } from "../layout.ts";
 import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
-import { encodePack, headBytes, type NewRun, type PackHead, parseHead } from "./format.ts";
+import {
+  encodePack,
+  headBytes,
+  joinPack,
+  type NewRun,
+  type PackHead,
+  parseHead,
+} from "./format.ts";
 import { gather } from "./gather.ts";
 import { isPackable } from "./gathered.ts";
 import { Pace } from "./pace.ts";
+
+/** A round that runs out of memory gives each of its topics a second pack, so it plans with this reserve. */
+const MEMORY_MARGIN = 1.25;
 
 /** Runs one round at a time, while the local files exceed `localBytes` or the disk is short. */
 export class Rounds {
@@ -27,6 +37,8 @@ export class Rounds {
   /** The files at the last round that found nothing to do, and the time at which it is repeated anyway. */
   #idle = { files: "", untilMs: 0 };
   #nextUploadMs = 0;
+  /** The memory that a byte of records is expected to take, judged by the last round. */
+  #memoryShare = 2;
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
@@ -76,8 +88,13 @@ export class Rounds {
   /** Resolves with whether it has packed anything. */
   async #round(pace: Pace): Promise<boolean> {
     const { status, tuning } = this.#parts;
-    const { topics, memoryBytes } = await gather(this.#parts, pace);
+    const { topics, memoryBytes, peakBytes, plainBytes } = await gather(
+      this.#parts,
+      pace,
+      this.#memoryShare,
+    );
     if (topics.size === 0) return false;
+    this.#memoryShare = (MEMORY_MARGIN * peakBytes) / plainBytes;
     status.roundBytes = 2 * memoryBytes;
     this.#writer ??= this.#parts.writer();
     const writer = this.#writer;
@@ -120,7 +137,7 @@ export class Rounds {
           blocks: [],
         },
     );
-    const pack = await joined(encodePack(identity, runs), pace);
+    const pack = await joinPack(encodePack(identity, runs), (bytes) => pace.spend(bytes));
     const startMs = Math.max(this.#nextUploadMs, replica.clock.monotonicMs());
     this.#nextUploadMs = startMs + (1000 * pack.length) / settings.bytesPerSecond;
     await pace.until(startMs);
@@ -157,18 +174,3 @@ export class Rounds {
     else this.#writer = undefined;
   }
 }
-
-/** Copies pieces into one array, in steps. */
-async function joined(pieces: readonly Uint8Array[], pace: Pace): Promise<Uint8Array> {
-  const whole = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    whole.set(piece, at);
-    at += piece.length;
-    await pace.spend(piece.length * COPY_COST);
-  }
-  return whole;
-}
-
-/** Copying a byte counts as this fraction of scanning one. */
-const COPY_COST = 1 / 4;

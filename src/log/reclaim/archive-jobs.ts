@@ -5,6 +5,7 @@ import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { RecordCursor } from "../../model/record.ts";
 import { Sieve } from "../compaction/sieve.ts";
 import { damaged, type Files } from "../disk.ts";
 import {
@@ -163,6 +164,10 @@ export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
     const where = { stretches, validBytes: source.validBytes };
     visitStretches(walk, where, visit, (key) => reached.get(key) ?? 0);
   }
+  if (job.isExact === true) {
+    const walk = walkOf(files, source);
+    for (const [key, list] of kept) cutFirst(walk, list, floors.get(key) ?? 0);
+  }
   const lists = [...kept].sort(([left], [right]) => left - right).map(([, list]) => list);
   const chunks = new Float64Array(lists.reduce((sum, list) => sum + list.length, 0));
   let at = 0;
@@ -171,6 +176,22 @@ export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
     at += list.length;
   }
   return { chunks };
+}
+
+/** Takes the records below `floor` out of the first batch of a partition's plan. A hole that reaches over `floor` stays whole. */
+function cutFirst(walk: SourceWalk, list: number[], floor: number): void {
+  const chunk = chunkAt(Float64Array.from(list.slice(0, CHUNK_FIELDS)), 0);
+  if (chunk.baseOffset >= floor) return;
+  const records = recordsOf(walk, chunk);
+  const cursor = new RecordCursor().reset(records, 0, records.length, chunk.baseOffset);
+  let [start, baseOffset] = [0, chunk.baseOffset];
+  while (cursor.next() && cursor.offset < floor)
+    [start, baseOffset] = [cursor.position, cursor.offset + 1];
+  list[CHUNK.baseOffset] = baseOffset;
+  list[CHUNK.count] = chunk.baseOffset + chunk.count - baseOffset;
+  list[CHUNK.position] = chunk.position + start;
+  list[CHUNK.bytes] = chunk.bytes - start;
+  list[CHUNK.checksum] = crc32(records.subarray(start));
 }
 
 /** Reads a whole sealed segment or archive. Throws `FileError` if it is damaged. */

@@ -72,6 +72,11 @@ export class LiveShares {
     this.#rangesPerStepMax = rangesPerStepMax;
   }
 
+  /** The stamp for which the sizes hold. The files may have changed while they were computed. */
+  get seen(): string {
+    return this.#seen;
+  }
+
   /**
    * Continues computing the live size of each segment. Returns true if all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.

@@ -23,6 +23,7 @@ import type { LogTuning } from "../tuning.ts";
 import type { ManifestEdit } from "../upkeep/manifest-owner.ts";
 import { CHUNK, CHUNK_FIELDS, planBytes, plannedBytes, sourceOf } from "./archive-jobs.ts";
 import { type Floors, LiveShares, shareOf } from "./live-share.ts";
+import { Purge } from "./purge.ts";
 
 /** For throttling compaction, a byte read counts as this fraction of a byte written and synced. */
 const READ_COST = 1 / 4;
@@ -67,6 +68,8 @@ interface Run {
   bytes: number;
   /** Set if the run is a step of compaction by key. */
   readonly rewrite: Rewrite | undefined;
+  /** Set if the run is a step of a purge. It gets the new archive. */
+  readonly onPurged: ((archive: LiveSegment) => void) | undefined;
 }
 
 type Rewrite = Extract<KeyStep, { kind: "rewrite" }>;
@@ -87,6 +90,7 @@ export class Reclaimer {
   readonly probe = { runs: 0, files: 0, bytes: 0, liveBytes: 0, deadBytes: 0 };
   /** Whether compaction wants a newer full state snapshot: it can only reclaim segments that the snapshot covers. */
   wantsBase = false;
+  readonly purge: Purge;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
   #run: Run | undefined;
@@ -107,6 +111,7 @@ export class Reclaimer {
 
   constructor(options: ReclaimOptions) {
     this.#options = options;
+    this.purge = new Purge(options);
     this.#shares = new LiveShares(options.tuning.rangesPerStepMax);
   }
 
@@ -150,11 +155,20 @@ export class Reclaimer {
     }
     if (view.nowMs < this.#notBeforeMs) return;
     this.#look(view);
+    if (this.#busy === 0) this.#purgeNext(view);
     if (this.#busy > 0) return;
     const steps = this.#pass?.steps ?? this.#options.keys.due(view.floors.floorOf);
     if (steps === undefined) return;
     this.#pass = { steps, isHolding: true, resumedMs: view.nowMs, result: undefined };
     this.#continue();
+  }
+
+  #purgeNext(view: ReclaimView): void {
+    const { reclaimPieceBytes } = this.#options.tuning;
+    const file = this.purge.next(view.floors, this.#baseIndex);
+    if (file === "base") this.wantsBase = true;
+    else if (file && view.freeBytes >= this.#shares.of(file).keptBytes + reclaimPieceBytes)
+      this.#begin([file], undefined, this.purge.noting());
   }
 
   /** Begins to reclaim files, if some are worth it. */
@@ -167,7 +181,7 @@ export class Reclaimer {
     if (!this.#shares.step(sealed, files, view.floors)) return;
     const spareIndex = this.#options.holds.spareIndex();
     const released = sealed.filter((segment) => isReleased(segment, spareIndex)).length;
-    const seen = `${files} ${this.#baseIndex} ${view.isShort} ${released}`;
+    const seen = `${this.#shares.seen} ${this.#baseIndex} ${view.isShort} ${released}`;
     if (seen === this.#settled) return;
     this.#count(sealed);
     if (!this.#choose(sealed, view, spareIndex)) {
@@ -335,7 +349,7 @@ export class Reclaimer {
     return undefined;
   }
 
-  #begin(olds: readonly LiveSegment[], rewrite?: Rewrite): void {
+  #begin(olds: readonly LiveSegment[], rewrite?: Rewrite, onPurged?: Run["onPurged"]): void {
     const { host } = this.#options;
     const [sequence = 0] = host.allocate(1);
     this.#run = {
@@ -346,6 +360,7 @@ export class Reclaimer {
       position: SEGMENT_DATA_START,
       bytes: 0,
       rewrite,
+      onPurged,
     };
     if (rewrite !== undefined) this.#planned(this.#run, rewrite.plan);
     this.#busy += 1;
@@ -382,7 +397,8 @@ export class Reclaimer {
     }
     const source = sourceOf(old, this.#options.clusterId);
     this.#allowance -= old.position * READ_COST;
-    this.#ask(run, { kind: "plan_archive", source, floors: Float64Array.from(floors) }, (plan) => {
+    const job = { source, floors: Float64Array.from(floors), isExact: run.onPurged !== undefined };
+    this.#ask(run, { kind: "plan_archive", ...job }, (plan) => {
       assert(plan !== undefined, "A plan_archive job must return a plan");
       this.#planned(run, plan);
     });
@@ -439,6 +455,7 @@ export class Reclaimer {
       return;
     }
     this.#run = undefined;
+    if (archive !== undefined) run.onPurged?.(archive);
     this.#switch(run.olds, archive, () => {
       if (run.rewrite === undefined) return;
       const { keys } = this.#options;

@@ -30,6 +30,7 @@ import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { claim } from "../shadow.ts";
 import type { WorldBucket } from "./bucket.ts";
+import { ErasureJudge, namedKeyOf } from "./erasure.ts";
 import type { ClusterWorld } from "./world.ts";
 
 /** A window up to this length passes within a simulation. */
@@ -48,10 +49,11 @@ function atOnce<T>(work: Promise<T>): T {
 /** The judge of a simulated cluster's backup. */
 export class BackupJudge {
   /** What the simulation has reached. */
-  readonly counts = { restores: 0, deletedPacks: 0 };
+  readonly counts = { restores: 0, deletedPacks: 0, replacedPacks: 0 };
   readonly #world: ClusterWorld;
   readonly #bucket: WorldBucket;
   readonly #prng: Prng;
+  readonly #erasure: ErasureJudge;
   /** The state hash after each entry. */
   readonly #hashes: string[] = [];
   /** The last index at which the state named each pack. */
@@ -66,6 +68,7 @@ export class BackupJudge {
     this.#world = world;
     this.#bucket = bucket;
     this.#prng = prng;
+    this.#erasure = new ErasureJudge(bucket.store);
     world.ledger.onEntry.push((index, state) => this.#applied(index, state));
     const { onChange } = bucket.store;
     bucket.store.onChange = (key, bytes) => {
@@ -80,6 +83,7 @@ export class BackupJudge {
   #applied(index: number, state: TopicsState): void {
     this.#hashes[index] = this.#world.ledger.hash();
     this.#packs = packsOf(state);
+    this.#erasure.applied(index, state);
     for (const { topicId, series } of this.#packs.topics)
       for (const { first, last, writer, clusterId } of series)
         for (let number = first; number <= last; number++)
@@ -100,7 +104,12 @@ export class BackupJudge {
   #deleted(key: string): void {
     this.#checkpoints.delete(key);
     const horizon = Math.min(this.#world.ledger.lastIndex, ...this.#checkpoints.values());
-    const neededAt = this.#namedAt.get(key) ?? (parseLogKey(key)?.last ?? 0) - 1;
+    const neededAt = this.#namedAt.get(namedKeyOf(key)) ?? (parseLogKey(key)?.last ?? 0) - 1;
+    if (neededAt >= horizon && parsePackKey(key) !== undefined) {
+      this.#erasure.replaced(key, horizon);
+      this.counts.replacedPacks += 1;
+      return;
+    }
     claim(
       neededAt < horizon,
       `${key} is deleted, although a restore from the checkpoint at ${horizon} needs it`,
@@ -137,6 +146,8 @@ export class BackupJudge {
     const judge = judgeBy(this.#packs, clusterId);
     const isGarbage = (key: string): boolean => {
       const pack = parsePackKey(key);
+      if (pack !== undefined && judge(pack) === "named")
+        return this.#erasure.hasDeleted(key, lastIndex);
       if (pack !== undefined) return judge(pack) === "condemned";
       return (
         (parseLogKey(key)?.last ?? (parseCheckpointKey(key)?.index ?? Infinity) + 1) <= lastIndex

@@ -23,6 +23,7 @@ import { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { TestClock } from "../../support/sim/node.ts";
 import { waitFor } from "../../support/sim/requests.ts";
+import { namedKeyOf } from "../cluster/erasure.ts";
 import type { SeedResult } from "../run-seed.ts";
 import { claim } from "../shadow.ts";
 import { Trace } from "../trace.ts";
@@ -144,7 +145,10 @@ class Family implements Home {
     const needs = (one: Relative | undefined): boolean =>
       one?.isRunning === true && pack !== undefined && judgeBy(one.packs, folder)(pack) === "named";
     if (pack !== undefined) this.deletedPacks += 1;
-    if (needs(by)) this.fail(new Error(`${by.name} deletes its own ${key}`));
+    const isReplaced = this.store.objects
+      .keys()
+      .some((one) => one > key && namedKeyOf(one) === namedKeyOf(key));
+    if (needs(by) && !isReplaced) this.fail(new Error(`${by.name} deletes its own ${key}`));
     const isSign = parseSignKey(key) !== undefined || ["heir", "contest"].includes(kind);
     if (by === owner || isSign || this.clock.monotonic < (this.#graces.get(by) ?? 0)) return;
     if (needs(owner) || by.id !== owner?.id)

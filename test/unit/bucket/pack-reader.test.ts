@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { markerKey, packKey } from "../../../src/bucket/layout.ts";
 import { PackFinder } from "../../../src/bucket/packs/finder.ts";
-import { encodePack, type NewBlock } from "../../../src/bucket/packs/format.ts";
+import { encodePack, HEAD_BYTES_MAX, type NewBlock } from "../../../src/bucket/packs/format.ts";
 import { PackReader } from "../../../src/bucket/packs/reader.ts";
 import { type BucketParts, BucketStatus } from "../../../src/bucket/parts.ts";
 import type { Bucket } from "../../../src/bucket/port.ts";
@@ -103,7 +103,9 @@ test.each([3_000_000, 300_000, 1000])(
     expect(cacheBytesMax).toBeLessThanOrEqual(Math.max(memoryBytes / 3, 3 * RECORD_BYTES));
     if (memoryBytes === 1000) return;
     const storedBytes = STORED.reduce((sum, { length }) => sum + length, 0);
-    expect(store.counts.gotBytes).toBeLessThanOrEqual(1.01 * storedBytes);
+    expect(store.counts.gotBytes).toBeLessThanOrEqual(
+      1.01 * storedBytes + STORED.length * HEAD_BYTES_MAX,
+    );
     expect(status.cacheHits).toBeGreaterThan(0.95 * END);
   },
 );
@@ -111,7 +113,9 @@ test.each([3_000_000, 300_000, 1000])(
 test("a single read fetches one block, and a search by time finds every record", async () => {
   const { store, reader, read } = setUp();
   await read(333);
-  expect(store.counts.gotBytes).toBeLessThan(3 * RECORD_BYTES);
+  expect(store.counts.gotBytes).toBeLessThan(
+    3 * RECORD_BYTES + Math.ceil(Math.log2(STORED.length)) * HEAD_BYTES_MAX,
+  );
   for (let offset = 0; offset < END; offset += 7) {
     expect(await reader.offsetSince(TOPIC, 0, 0, 10 * offset)).toBe(offset);
     expect(await reader.offsetSince(TOPIC, 0, 101, 10 * offset - 5)).toBe(Math.max(offset, 101));

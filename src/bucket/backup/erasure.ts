@@ -1,0 +1,88 @@
+// Keeps deleted data out of new checkpoints. A checkpoint copies whole files, so once in each period the leader purges them
+// first. It also notes the start offsets of that moment: packs lose their deleted records by these, so each changes once in a
+// period at most.
+
+import type { Done, Erased } from "./catalog.ts";
+import { changeClaims } from "./claims.ts";
+import { type Loops, rhythmOf } from "./loops.ts";
+
+/** A checkpoint waits for a purge for one of this many shares of the period. */
+const PATIENCE_SHARES = 4;
+
+/** The purges of one term. */
+export class Erasure {
+  readonly #lead: Loops;
+  #erased: Erased;
+  /** The last complete purge of this term has covered the log up to this index. */
+  #purgedIndex = 0;
+  /** The contents of the newest checkpoint of this term. */
+  #stored = "";
+
+  constructor(lead: Loops, newest: Done | undefined) {
+    this.#lead = lead;
+    const atMs = newest?.takenMs ?? lead.parts.replica.time.now();
+    this.#erased = newest?.erased ?? { atMs, topics: [] };
+  }
+
+  /** Whether the period is over, and something may have been deleted in it. */
+  get isDue(): boolean {
+    const { parts } = this.#lead;
+    const { replica } = parts;
+    if (replica.time.now() - this.#erased.atMs < rhythmOf(parts).checkpointMs) return false;
+    return replica.appliedIndex > this.#purgedIndex || this.isAhead;
+  }
+
+  /** Whether the node has other entries, files or start offsets than the newest checkpoint. */
+  get isAhead(): boolean {
+    return this.#contents() !== this.#stored;
+  }
+
+  /**
+   * Purges the files before a checkpoint, if that is due. A new leader's files may have what its predecessor had purged.
+   * @param isUrgent Whether the checkpoint cannot wait. The purge then goes on in the background.
+   */
+  async prepare(isUrgent: () => boolean): Promise<void> {
+    const lead = this.#lead;
+    const { replica, logger, tuning } = lead.parts;
+    if (isUrgent() || (this.#purgedIndex > 0 && !this.isDue)) return;
+    const { appliedIndex: index, kv, log, state } = replica;
+    const topics = [...state.topics()]
+      .filter(({ packedEnd, startOffset }) => packedEnd.some(Boolean) && startOffset.some(Boolean))
+      .map(({ id, startOffset }) => ({ topicId: id, startOffsets: Array.from(startOffset) }));
+    const erased = { atMs: replica.time.now(), topics };
+    const patienceMs = rhythmOf(lead.parts).checkpointMs / PATIENCE_SHARES;
+    const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
+    log.purge.begin({ index, hasKeys: kv.lastNamespaceId > 0 });
+    await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
+    if (log.purge.isDone) this.#purgedIndex = index;
+    else if (isUrgent()) return;
+    else logger.warn("erasure_delayed", { holders: holdersOf(lead) });
+    if (JSON.stringify(topics) !== JSON.stringify(this.#erased.topics)) this.#stored = "";
+    this.#erased = erased;
+  }
+
+  /** Writes an entry that changes nothing. A checkpoint replaces only those with a lower index. */
+  async passIndex(): Promise<void> {
+    const { replica } = this.#lead.parts;
+    await changeClaims(this.#lead, () => ({}));
+    // That entry alone needs no purge, or an idle cluster would never come to rest.
+    if (replica.appliedIndex === this.#purgedIndex + 1) this.#purgedIndex += 1;
+  }
+
+  /** Returns the field for a checkpoint that begins now, and the function to call when it is complete. */
+  note(): { readonly erased: Erased; readonly onStored: () => void } {
+    const contents = this.#contents();
+    const onStored = (): void => {
+      this.#stored = contents;
+    };
+    return { erased: this.#erased, onStored };
+  }
+
+  #contents(): string {
+    const { appliedIndex, log } = this.#lead.parts.replica;
+    return `${appliedIndex} ${log.counts.reclaimRuns}`;
+  }
+}
+
+const holdersOf = ({ parts }: Loops): string =>
+  Array.from(parts.replica.log.holds.all(), ({ holder, nodeId }) => nodeId ?? holder).join();

@@ -30,9 +30,9 @@ export interface BucketSettings {
  */
 export type Fence = "unchecked" | "foreign" | "diverged" | "inherited";
 
-/** The kinds of work that can fail. `upload` is that of the log, `check` that of the backup, and `listing` that of all packs. */
+/** The kinds of work that can fail. `upload` is that of the log, `erase` the rewriting of packs, `check` that of the backup, and `listing` that of all packs. */
 export type BucketWork =
-  "upload" | "checkpoint" | "pack" | "delete" | "check" | "listing" | "credentials";
+  "upload" | "checkpoint" | "pack" | "delete" | "erase" | "check" | "listing" | "credentials";
 
 /** Why a kind of work fails. */
 export interface Failure {

@@ -81,7 +81,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   other_cluster: "Refused a connection: the peer belongs to another cluster",
   other_node_list: "Cannot form a cluster with a peer whose RF_HA_NODES differs",
   pack_trimmed: "Replaced a pack by one without its deleted records",
-  pack_not_trimmed: "Cannot erase the deleted records of a pack, because it is damaged",
+  pack_not_trimmed: "Cannot erase the deleted records of a pack",
   erasure_delayed: "Deleted data is still in the files, so the next checkpoint has it too",
   pack_failed: "Cannot move records to the bucket: they stay on the disk for now",
   pack_stored: "Moved old records of a topic to the bucket",

@@ -28,6 +28,7 @@ const WORKS = {
   checkpoint: ["bucket_upload_failing", "store a checkpoint"],
   pack: ["bucket_upload_failing", "move old records"],
   delete: ["bucket_upkeep_failing", "delete old objects"],
+  erase: ["bucket_upkeep_failing", "erase deleted records in packs"],
   check: ["bucket_upkeep_failing", "check the backup"],
   listing: ["bucket_upkeep_failing", "check the packs"],
   credentials: ["bucket_credentials_failing", "renew its credentials"],

@@ -146,13 +146,14 @@ describe("simulations of several nodes", () => {
     expect(failure).toBeUndefined();
   });
 
-  test("restore their backups from a bucket, and delete packs there", () => {
-    const reached = { restores: 0, deletedPacks: 0 };
+  test("restore their backups from a bucket, and delete and replace packs there", () => {
+    const reached = { restores: 0, deletedPacks: 0, replacedPacks: 0 };
     for (let seed = 25; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {
       const world = new ClusterWorld(seed, { isPlain: true, hasBucket: true });
       world.run();
       reached.restores += world.backup?.counts.restores ?? 0;
       reached.deletedPacks += world.backup?.counts.deletedPacks ?? 0;
+      reached.replacedPacks += world.backup?.counts.replacedPacks ?? 0;
     }
     expect(Object.values(reached)).not.toContain(0);
   });

@@ -7,7 +7,7 @@ import { changeClaims } from "./claims.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
 
 /** A checkpoint waits for a purge for one of this many shares of the period. */
-const PATIENCE_SHARES = 4;
+const PATIENCE_SHARES = 8;
 
 /** The purges of one term. */
 export class Erasure {

@@ -15,6 +15,7 @@ const EVENTS = {
   upload: "backup_upload_failed",
   checkpoint: "checkpoint_failed",
   delete: "bucket_sweep_failed",
+  erase: "bucket_sweep_failed",
   check: "bucket_check_failed",
   listing: "bucket_check_failed",
 } as const satisfies Partial<Record<BucketWork, string>>;

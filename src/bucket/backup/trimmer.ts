@@ -7,10 +7,10 @@ import { type PackName, packKey, successorKey } from "../layout.ts";
 import { HEAD_BYTES_MAX, joinPack, type PackHead, parseHead } from "../packs/format.ts";
 import { isDamaged } from "../packs/gets.ts";
 import { hasDeleted, trimPack } from "../packs/trim.ts";
-import { BucketError, isMissing } from "../port.ts";
+import { BucketError, type BucketErrorKind } from "../port.ts";
 import { type Done, packsOf } from "./catalog.ts";
 import type { Guard } from "./guard.ts";
-import type { Loops } from "./loops.ts";
+import { type Loops, rhythmOf } from "./loops.ts";
 import { judgeBy, listPacks } from "./named-packs.ts";
 
 /** An object of a pack. */
@@ -22,6 +22,9 @@ interface Trimmed {
   number: number;
 }
 
+/** The errors after which a pass goes on with the next pack. */
+const OF_ONE_PACK: readonly BucketErrorKind[] = ["missing", "damaged", "archived"];
+
 /** The trimming of one term. It has its own loop, so that a long pass delays no deletion. */
 export class Trimmer {
   readonly #lead: Loops;
@@ -29,6 +32,8 @@ export class Trimmer {
   #wanted: { readonly horizon: Done; readonly folders: readonly string[] } | undefined;
   /** By folder and topic. It only saves requests. */
   #trimmed = new Map<string, Trimmed>();
+  /** The successor that was stored last. While deletions are refused, another attempt must not store one more. */
+  #stored = "";
   #spentBytes = 0;
 
   constructor(lead: Loops, guard: Guard) {
@@ -41,7 +46,9 @@ export class Trimmer {
     lead.run(async () => {
       for (;;) {
         await lead.until(() => this.#wanted !== undefined);
-        await lead.persist("bucket_sweep_failed", () => this.#pass());
+        await lead.persist("erase", () => this.#pass(), {
+          restMs: rhythmOf(lead.parts).sweepMs / 12,
+        });
       }
     });
   }
@@ -101,20 +108,26 @@ export class Trimmer {
   ): Promise<PackHead | undefined> {
     const { parts } = this.#lead;
     const [oldest] = versions;
+    const newest = versions.at(-1) ?? oldest;
+    if (newest !== oldest && newest.key === this.#stored) {
+      for (const { key } of versions.slice(0, -1)) await this.#guard.delete(key);
+      return parts.status.isContested ? undefined : this.#trim(folder, [newest], startOffsets);
+    }
     try {
       const head = await this.#head(oldest.key, oldest);
       if (versions.length === 1 && !hasDeleted(head, startOffsets)) return head;
       const first = packKey(folder, oldest.topicId, oldest.number, oldest.writer);
-      const generation = (versions.at(-1)?.generation ?? 0) + 1;
+      const generation = (newest.generation ?? 0) + 1;
       const key = successorKey(first, generation, parts.writer());
       if (!(await this.#store(key, oldest, head, startOffsets))) return undefined;
       await this.#head(key, oldest);
+      this.#stored = key;
       for (const version of versions) await this.#guard.delete(version.key);
       parts.logger.debug("pack_trimmed", { key });
       return parts.status.isContested ? undefined : head;
     } catch (error) {
-      if (!isDamaged(error) && !isMissing(error)) throw error;
-      if (isDamaged(error))
+      if (!(error instanceof BucketError) || !OF_ONE_PACK.includes(error.kind)) throw error;
+      if (error.kind !== "missing")
         parts.logger.warn("pack_not_trimmed", { key: oldest.key, why: error.message });
       return undefined;
     }
@@ -158,6 +171,7 @@ export class Trimmer {
   }
 
   async #spend(bytes: number): Promise<void> {
+    await this.#lead.breathe();
     this.#spentBytes += bytes;
     if (this.#spentBytes < this.#lead.parts.tuning.packStepBytes) return;
     this.#spentBytes = 0;

@@ -3,7 +3,12 @@
 import { describe, expect, test } from "bun:test";
 import { packsOf } from "../../../src/bucket/backup/catalog.ts";
 import { parsePackKey } from "../../../src/bucket/layout.ts";
-import { contentsOf, findMissingPacks, verifyBucket } from "../../../src/bucket/mod.ts";
+import {
+  BucketError,
+  contentsOf,
+  findMissingPacks,
+  verifyBucket,
+} from "../../../src/bucket/mod.ts";
 import { parseHead, parseTable } from "../../../src/bucket/packs/format.ts";
 import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
 import { startBucket } from "../../support/sim/bucket-node.ts";
@@ -159,6 +164,23 @@ describe("a pack that is partly alive", () => {
     expect(packKeys(store).filter((one) => one.startsWith(key)).length).toBe(1);
     expect(textOf(store)).not.toContain("<0 4>");
     expect(node.texts(topic, 0)).toEqual(valuesOf(0, 5));
+  });
+
+  test("gets one successor while deletions are refused", () => {
+    const { node, store } = packedNode();
+    const [key = ""] = packKeys(store);
+    const objectsOfPack = (): string[] => packKeys(store).filter((one) => one.startsWith(key));
+    store.onChange = (changed, bytes) => {
+      if (changed === key && bytes === undefined) throw new BucketError("denied", "Locked");
+    };
+    deleteBefore(node, 5);
+    runFor(node, 2 * BOUND_MS);
+    const [, ...successors] = objectsOfPack();
+    expect(successors.length).toBe(1);
+
+    store.onChange = () => undefined;
+    runFor(node, BOUND_MS);
+    expect(objectsOfPack()).toEqual(successors);
   });
 
   test("serves an older state, and tells it where the erased records end", () => {

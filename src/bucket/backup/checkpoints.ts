@@ -41,13 +41,14 @@ export class Checkpoints {
     this.#newest = done;
     // Earlier leaders may have tried in vain.
     this.#dueMs = Math.max((done?.takenMs ?? 0) + rhythmOf(lead.parts).checkpointMs, changedMs);
-    const erasure = new Erasure(lead, done);
+    const erasure = new Erasure(lead, this.#shipper, done);
     lead.run(async () => {
       for (;;) {
         await lead.until(() => this.#isDue() || erasure.isDue);
         this.#dueMs = Math.min(this.#dueMs, lead.parts.replica.time.now());
         await erasure.prepare(() => this.#isUrgent());
-        if (this.#isDue() || erasure.isAhead) await lead.persist("checkpoint", () => this.#take(erasure));
+        if (this.#isDue() || erasure.isAhead)
+          await lead.persist("checkpoint", () => this.#take(erasure));
         this.#dueMs = Infinity;
       }
     });

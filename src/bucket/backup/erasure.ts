@@ -5,6 +5,7 @@
 import type { Done, Erased } from "./catalog.ts";
 import { changeClaims } from "./claims.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
+import type { Shipper } from "./shipper.ts";
 
 /** A checkpoint waits for a purge for one of this many shares of the period. */
 const PATIENCE_SHARES = 8;
@@ -12,14 +13,16 @@ const PATIENCE_SHARES = 8;
 /** The purges of one term. */
 export class Erasure {
   readonly #lead: Loops;
+  readonly #shipper: Shipper;
   #erased: Erased;
   /** The last complete purge of this term has covered the log up to this index. */
   #purgedIndex = 0;
   /** The contents of the newest checkpoint of this term. */
   #stored = "";
 
-  constructor(lead: Loops, newest: Done | undefined) {
+  constructor(lead: Loops, shipper: Shipper, newest: Done | undefined) {
     this.#lead = lead;
+    this.#shipper = shipper;
     const atMs = newest?.takenMs ?? lead.parts.replica.time.now();
     this.#erased = newest?.erased ?? { atMs, topics: [] };
   }
@@ -52,7 +55,11 @@ export class Erasure {
     const erased = { atMs: replica.time.now(), topics };
     const patienceMs = rhythmOf(lead.parts).checkpointMs / PATIENCE_SHARES;
     const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
-    log.purge.begin({ index, hasKeys: kv.lastNamespaceId > 0 });
+    log.purge.begin({
+      index,
+      hasKeys: kv.lastNamespaceId > 0,
+      sparedIndex: () => this.#shipper.shipped,
+    });
     await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
     if (log.purge.isDone) this.#purgedIndex = index;
     else if (isUrgent()) return;

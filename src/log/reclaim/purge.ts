@@ -15,6 +15,8 @@ export interface PurgeRequest {
   readonly index: number;
   /** Whether the log may have changes of keys. No index tells which segments have them, so all become archives. */
   readonly hasKeys: boolean;
+  /** The last entry that the caller can spare. Unlike a hold this has no limit, because a purge is never short of space. */
+  readonly sparedIndex: () => number;
 }
 
 interface PurgeOptions {
@@ -62,7 +64,8 @@ export class Purge {
     if (!file.isDerived || file.isDamaged || file.isRepairing) return undefined;
     holds.wantedIndex = Math.max(holds.wantedIndex, file.chain.index);
     if (file.chain.index > baseIndex) return "base";
-    return isReleased(file, holds.releasedIndex()) ? file : undefined;
+    const index = Math.min(holds.releasedIndex(), this.#request?.sparedIndex() ?? 0);
+    return isReleased(file, index) ? file : undefined;
   }
 
   /** The oldest file with dead bytes. It looks at a limited number of partitions, and ends the purge after the last file. */

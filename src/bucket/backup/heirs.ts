@@ -65,9 +65,9 @@ export async function recordOnlySource(bucket: Bucket, heirs: Heirs, id: string)
   const [only, ...others] = [...heirs].filter(([, heir]) => heir?.id === id);
   const isOnly = only !== undefined && others.length === 0 && heirs.get(id) === undefined;
   if (!isOnly || only[1]?.isRecorded) return heirs;
-  // A folder that could not be read may be the true source.
-  for (const [folder, known] of heirs) {
-    const heir = known ?? (await readHeir(bucket, folder).catch(unlessDenied({ id })));
+  // A folder whose heir was refused, or damaged on the way, may be the true source.
+  for (const folder of heirs.keys()) {
+    const heir = await readHeir(bucket, folder).catch(unlessDenied({ id }));
     if (folder !== only[0] && heir?.id === id) return heirs;
   }
   await bucket.put(heirRecordKey(only[0], id), encodeText(id));

@@ -297,7 +297,8 @@ class Family implements Home {
     const folders = [source.id, ...foldersOf(heir.packs)];
     if (how === "take-over") waitFor(this, takeOver(bucket, plan, heir.id));
     else
-      for (const folder of folders) this.store.objects.set(heirKey(folder), Buffer.from(heir.id));
+      for (const folder of folders)
+        this.store.objects.set(heirKey(folder), new TextEncoder().encode(heir.id));
     if (this.#bug === "borrowed_taken")
       for (const folder of folders) waitFor(this, recordHeir(bucket, folder, heir.id));
   }

@@ -42,7 +42,7 @@ export class Rounds {
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
-    this.#backoff = new Backoff(parts);
+    this.#backoff = new Backoff(parts, "pack");
   }
 
   tick(): void {
@@ -80,7 +80,7 @@ export class Rounds {
   #failed(error: unknown): void {
     const { logger, fail } = this.#parts;
     this.#writer = undefined;
-    this.#backoff.failed();
+    this.#backoff.failed(error instanceof BucketError ? error : undefined);
     if (error instanceof BucketError) logger.warn("pack_failed", { message: error.message });
     else if (!(error instanceof Deposed) && this.#pace?.term.isOver !== true) fail(error);
   }

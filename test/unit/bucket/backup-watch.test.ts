@@ -40,6 +40,19 @@ test("refused deletions are a problem, and a missing pack is found meanwhile", (
   cluster.until(() => codes().join() === "packs_missing");
 });
 
+test("packs that are too large for the bucket are a problem of their own", () => {
+  const { site, cluster, write } = backedUp({ voters: 1, settings: { localBytes: 1 } });
+  site.store.rules = { bodyBytesMax: 300 };
+  write(40);
+  cluster.until(() => site.status.failures.has("pack"));
+  expect(site.problems.map(({ message }) => message)).toContainEqual(
+    expect.stringMatching(/move old records.*EntityTooLarge/),
+  );
+
+  site.store.rules = {};
+  cluster.until(() => site.problems.length === 0);
+});
+
 test("the lag counts from a lost object until a checkpoint has mended the gap", () => {
   const { site, cluster, write, codes } = backedUp({ voters: 1, settings: { intervalMs: 100 } });
   cluster.pass(5000);

@@ -41,7 +41,9 @@ test("refused deletions are a problem, and a missing pack is found meanwhile", (
 });
 
 test("packs that are too large for the bucket are a problem of their own", () => {
-  const { site, cluster, write } = backedUp({ voters: 1, settings: { localBytes: 1 } });
+  // The log is refused too, and what waits for its upload is not packed.
+  const limits = { ...SMALL, holdBytesMax: 0 };
+  const { site, cluster, write } = backedUp({ voters: 1, limits, settings: { localBytes: 1 } });
   site.store.rules = { bodyBytesMax: 300 };
   write(40);
   cluster.until(() => site.status.failures.has("pack"));

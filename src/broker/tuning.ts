@@ -126,6 +126,9 @@ export interface BrokerTuning {
   readonly queueForeseenMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet. */
   readonly queuePostponedMs: number;
+  /** Most paused keys of a work queue, and their most characters in base64. They are part of its settings. */
+  readonly pausedKeysMax: number;
+  readonly pausedKeyCharsMax: number;
 
   // -- thresholds for Kafka clients
   /** The leader forgets an idempotent producer in a partition after this time without a batch. */
@@ -246,6 +249,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueForeseenMax: 1_000_000,
   queuePostponedMs: 1000,
+  pausedKeysMax: 200,
+  pausedKeyCharsMax: 16_000,
 
   producerIdleMsMax: 86_400_000,
   producerGraceMs: 600_000,

@@ -123,6 +123,7 @@ export const WAITING_BROKER = {
     holding: nothing,
   },
   queues: {
+    steering: { pause: refused, discard: refused },
     set: refused,
     delete: refused,
     has: () => false,

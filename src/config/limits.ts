@@ -196,6 +196,9 @@ export const LEASED_MESSAGES_MAX = 1000;
 export const LEASE_MS_MAX = 43_200_000;
 /** Longest backoff between two delivery attempts of a work queue message in milliseconds: 30 days. */
 export const QUEUE_PAUSE_MS_MAX = 2_592_000_000;
+/** Longest time limit of an attempt in milliseconds: 7 days. The log has 30 bits for it. */
+export const QUEUE_TIMEOUT_MS_MAX = 604_800_000;
+export const QUEUE_RATE_MAX = 1_000_000_000;
 export const QUEUE_ATTEMPTS_MAX = 1000;
 /** Milliseconds for which the status of a work queue waits until the leader has counted its newest messages. */
 export const QUEUE_COUNT_MS_MAX = 1000;

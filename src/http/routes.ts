@@ -21,6 +21,7 @@ import { produceRoutes } from "./routes/produce.ts";
 import { batchRoutes } from "./routes/produce-batch.ts";
 import { encodedRoutes } from "./routes/produce-encoded.ts";
 import { queueListRoutes } from "./routes/queue-lists.ts";
+import { queueSteeringRoutes } from "./routes/queue-steering.ts";
 import { queueRoutes } from "./routes/queues.ts";
 import { retentionRoutes } from "./routes/retention.ts";
 import { sqlRoutes } from "./routes/sql.ts";
@@ -44,6 +45,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...groupRoutes(services),
     ...memberRoutes(services),
     ...queueRoutes(services),
+    ...queueSteeringRoutes(services),
     ...queueListRoutes(services),
     ...retentionRoutes(services),
     ...streamRoutes(services),

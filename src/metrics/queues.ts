@@ -28,6 +28,11 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   counters("ayder_queue_lost_total", "Messages that were deleted before they were settled.", () =>
     perQueue(queues(), ({ lost }) => [{ value: lost, labels: {} }]),
   ),
+  counters(
+    "ayder_queue_discarded_total",
+    "Waiting and dead jobs that this node has discarded.",
+    () => perQueue(queues(), ({ discarded }) => [{ value: discarded, labels: {} }]),
+  ),
   gauges("ayder_queue_waiting_workers", "Workers that wait for a message.", () =>
     perQueue(queues(), ({ waitingWorkers }) => [{ value: waitingWorkers, labels: {} }]),
   ),

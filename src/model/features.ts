@@ -48,6 +48,8 @@ export const FEATURE = {
   wideGroupNames: 4,
   /** Feature: a transactional id stores the exact scope of its token, and scopes that do not overlap can use the same id. */
   scopedIds: 4,
+  /** Feature: work queues have time limits, rates and pauses, and their jobs can be discarded. */
+  queueSteering: 4,
   /** Feature: the log keeps the cluster's claims to its folder in the bucket, and its fence. */
   bucketClaims: 4,
   /** Feature: the leader tells its followers how far the backup is (the control message `uploaded`). */

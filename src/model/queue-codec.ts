@@ -1,6 +1,6 @@
 // Encodes and decodes the log commands that lease and settle messages of work queues. `command-codec.ts` has all other commands.
 //
-// messageHeld:    queue u32 | partition u16, attempts u16 | offset u64 | ready u64 | pause u32 | tag u32 | key u32 | flags u32
+// messageHeld:    queue u32 | partition u16, attempts u16 | offset u64 | ready u64 | pause u32 | tag u32 | key u32 | flags u2, span u30
 // messageSettled: queue u32 | partition u16, how u16      | offset u64 | tag u32 | 0 u32
 
 import { type ByteWriter, getU64 } from "../lib/bytes.ts";
@@ -26,6 +26,7 @@ export const HELD = {
   back: 2,
 } as const;
 
+const FLAG_BITS = 2;
 const HELD_BODY_BYTES = 40;
 const SETTLED_BODY_BYTES = 24;
 /** Sizes of the `messageHeld` and `messageSettled` commands, headers included. */
@@ -41,6 +42,8 @@ export const SETTLED = {
   dead: 1,
   /** The queue message's record was deleted from its topic. */
   lost: 2,
+  /** An operator has discarded it. Needs `FEATURE.queueSteering`. */
+  discarded: 3,
 } as const;
 
 /** Encodes the log command with the new state of a queue message. @param how One of `HELD`. */
@@ -54,7 +57,11 @@ export function putMessageHeld(
   const { partition, offset, attempts, readyMs, leasedUntilMs, tag, keyHash } = message;
   const pauseMs = leasedUntilMs === 0 ? NOT_LEASED : readyMs - leasedUntilMs;
   writer.u32(queueId).u16(partition).u16(attempts).u64(offset).u64(readyMs);
-  writer.u32(pauseMs).u32(tag).u32(keyHash).u32(how);
+  writer
+    .u32(pauseMs)
+    .u32(tag)
+    .u32(keyHash)
+    .u32((((message.spanMs ?? 0) << FLAG_BITS) | how) >>> 0);
   finishCommand(writer, at, COMMAND.messageHeld);
 }
 
@@ -82,6 +89,7 @@ export function heldMessageOf(command: CommandCursor): HeldMessage {
     attempts: view.getUint16(at + 6, true),
     readyMs,
     leasedUntilMs: pauseMs === NOT_LEASED ? 0 : readyMs - pauseMs,
+    spanMs: view.getUint32(at + 36, true) >>> FLAG_BITS,
     tag: view.getUint32(at + 28, true),
     keyHash: view.getUint32(at + 32, true),
   };
@@ -89,7 +97,7 @@ export function heldMessageOf(command: CommandCursor): HeldMessage {
 
 /** The flags of a `messageHeld` command: one of `HELD`. */
 export const heldHowOf = ({ view, bodyStart }: CommandCursor): number =>
-  view.getUint32(bodyStart + 36, true);
+  view.getUint32(bodyStart + 36, true) & ((1 << FLAG_BITS) - 1);
 
 /** The offset of the queue message in a `messageHeld` or `messageSettled` command. */
 export const messageOffsetOf = ({ view, bodyStart }: CommandCursor): number =>

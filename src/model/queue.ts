@@ -14,6 +14,13 @@ export interface QueueSettings {
   readonly deadLetter: string;
   /** Present if retention must keep the records that the queue has not settled. */
   readonly isRetaining?: true | undefined;
+  /** An attempt ends after this time, however often it is extended. It needs `FEATURE.queueSteering`, like the following. */
+  readonly timeoutMs?: number | undefined;
+  /** At most `max` messages are leased within any `perMs`. */
+  readonly rate?: { readonly max: number; readonly perMs: number } | undefined;
+  readonly isPaused?: true | undefined;
+  /** The keys whose messages are not leased, in base64, sorted. */
+  readonly pausedKeys?: readonly string[] | undefined;
 }
 
 /** How far a work queue has read a partition, and how many of its messages there did not end with an acknowledgement. */
@@ -55,6 +62,8 @@ export interface HeldMessage {
   readonly readyMs: number;
   /** When the message's lease expires; 0: the message is not leased. */
   readonly leasedUntilMs: number;
+  /** In a queue with a time limit: milliseconds from the start of the attempt to the end of its lease. Otherwise 0. */
+  readonly spanMs?: number;
   /** Identifies the message's latest lease: the low 32 bits of the index of the log entry that granted it. */
   readonly tag: number;
   /** Hash of the record's key, in a work queue that is ordered by key; 0 if there is no key. */
@@ -102,6 +111,8 @@ export interface LeasedMessage {
   /** Identifies the lease on a queue message. The worker sends it back when it acknowledges or otherwise settles the message. */
   readonly lease: string;
   readonly leasedUntilMs: number;
+  /** The queue's time limit for this attempt, if it has one. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** What a worker asks the queue to do with a leased message. */

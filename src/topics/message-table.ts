@@ -13,6 +13,8 @@ import { NOT_LEASED } from "../model/queue-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 const SLOT_BYTES = 48;
+/** Memory of an entry in a map of numbers. */
+const SPAN_BYTES = 48;
 /** The null value for the memory address of a queue message. */
 export const NONE = -1;
 /** The heap position of a queue message that is in no heap: it is not the first of its chain. */
@@ -25,6 +27,8 @@ export class MessageTable {
   readonly #byOffset = new AddressTable();
   /** Address of the last unsettled message of each record key, in work queues that are ordered by key. */
   readonly #lastOfKey = new AddressTable();
+  /** `HeldMessage.spanMs` by address. Only the leased messages of queues with a time limit have one. */
+  readonly #spans = new Map<number, number>();
   /** Number of unsettled queue messages in memory, excluding those of deleted queues. */
   size = 0;
 
@@ -36,7 +40,8 @@ export class MessageTable {
 
   /** Bytes of memory that the unsettled messages of all work queues take, without the queues' heaps. */
   get memoryBytes(): number {
-    return this.#arena.pageBytes + this.#byOffset.bytes + this.#lastOfKey.bytes;
+    const indexBytes = this.#byOffset.bytes + this.#lastOfKey.bytes;
+    return this.#arena.pageBytes + indexBytes + this.#spans.size * SPAN_BYTES;
   }
 
   /** Records a message's position in one of its work queue's heaps. */
@@ -61,6 +66,7 @@ export class MessageTable {
       offset: view.getFloat64(at + 8, true),
       readyMs,
       leasedUntilMs: pauseMs === NOT_LEASED ? 0 : readyMs - pauseMs,
+      spanMs: this.#spans.size === 0 ? 0 : (this.#spans.get(address) ?? 0),
       tag: view.getUint32(at + 36, true),
       keyHash: view.getUint32(at + 40, true),
     };
@@ -70,7 +76,9 @@ export class MessageTable {
   write(address: number, queueId: number, message: HeldMessage): void {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
-    const { leasedUntilMs, readyMs } = message;
+    const { leasedUntilMs, readyMs, spanMs = 0 } = message;
+    if (spanMs > 0) this.#spans.set(address, spanMs);
+    else if (this.#spans.size > 0) this.#spans.delete(address);
     view.setUint32(at, queueId, true);
     view.setUint16(at + 4, message.partition, true);
     view.setUint16(at + 6, message.attempts, true);
@@ -171,6 +179,7 @@ export class MessageTable {
   release(queueId: number, { partition, offset }: HeldMessage, address: number): void {
     this.#byOffset.remove(hashOf(queueId, partition, offset), address);
     this.#arena.release(address);
+    if (this.#spans.size > 0) this.#spans.delete(address);
   }
 }
 

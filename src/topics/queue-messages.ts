@@ -231,6 +231,7 @@ export class QueueMessages {
     for (const value of [offset, readyMs, leasedUntilMs])
       print.number(value).number(Math.floor(value / 2 ** 32));
     print.number(this.#queueId).number(partition).number(attempts).number(tag).number(keyHash);
+    if (message.spanMs) print.number(message.spanMs);
     if (by > 0) this.sum.add(print);
     else this.sum.subtract(print);
     this.size += by;

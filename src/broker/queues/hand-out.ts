@@ -21,6 +21,7 @@ import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { Gathering } from "./key-backlog.ts";
 import { leaseText } from "./lease-id.ts";
+import { isKeyPaused } from "./pauses.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecord, UnseenRecords } from "./unseen.ts";
 
@@ -33,6 +34,8 @@ interface Decided {
 
 /** The changes to a work queue that the leader plans for one log entry. */
 interface Plan {
+  /** If set, new messages are only held, and only below this offset. */
+  readonly heldBelow: number | undefined;
   readonly decided: Decided[];
   /** Messages of the work queue whose records were deleted from the topic. */
   readonly lost: HeldMessage[];
@@ -68,6 +71,18 @@ interface HandOutParts {
 
 /** Gathering a record writes nothing for it, so a request may pass many more of those than it may set aside. */
 const GATHERED_LOOK = 1 / 32;
+
+const newPlan = (heldBelow?: number): Plan => ({
+  heldBelow,
+  decided: [],
+  lost: [],
+  next: new Map(),
+  leased: 0,
+  added: 0,
+  looks: 0,
+  reading: undefined,
+  cold: undefined,
+});
 
 /** Bytes of the commands of a plan. */
 const bytesOf = ({ decided, lost, next }: Plan): number =>
@@ -110,16 +125,7 @@ export class HandOut {
     readonly isChanged: boolean;
     readonly reading: Promise<void> | undefined;
   } {
-    const plan: Plan = {
-      decided: [],
-      lost: [],
-      next: new Map(),
-      leased: 0,
-      added: 0,
-      looks: 0,
-      reading: undefined,
-      cold: undefined,
-    };
+    const plan = newPlan();
     this.#again(queue, topic, limit, plan);
     for (const partition of this.#inTurn(queue, topic)) {
       if (plan.leased >= limit || this.#isFull(plan)) break;
@@ -129,6 +135,14 @@ export class HandOut {
     const isChanged = plan.decided.length + plan.lost.length + plan.next.size > 0;
     const messages = isChanged ? this.#write(queue, topic, leaseMs, plan) : [];
     return { messages, isChanged, reading: plan.reading ?? plan.cold };
+  }
+
+  /** Holds some of a partition's new records below an offset, without leasing them. Returns a promise if more must be read first. */
+  pass(queue: Queue, topic: Topic, partition: number, below: number): Promise<void> | undefined {
+    const plan = newPlan(below);
+    this.#first(queue, topic, partition, Infinity, plan);
+    if (plan.next.size > 0) this.#write(queue, topic, 0, plan);
+    return plan.reading ?? plan.cold;
   }
 
   /**
@@ -189,7 +203,7 @@ export class HandOut {
         if (this.#changes.isBusy(queue, message)) continue;
         if (message.offset < (topic.startOffset[message.partition] ?? 0)) plan.lost.push(message);
         else if (message.attempts >= queue.settings.attemptsMax) this.#giveUp(queue, message);
-        else {
+        else if (!isKeyPaused(queue, message.keyHash)) {
           plan.decided.push({ message, isNew: false, isLeased: true });
           plan.leased += 1;
         }
@@ -202,7 +216,7 @@ export class HandOut {
     const { queueLooksMax } = this.#tuning;
     const room = this.#changes.roomFor(queue);
     const { nextOffset } = this.#changes.positionOf(queue, partition);
-    const endOffset = topic.nextOffset[partition] ?? 0;
+    const endOffset = plan.heldBelow ?? topic.nextOffset[partition] ?? 0;
     let offset = this.#unseenOffset(queue, topic, partition);
     /** The newest decision about each key that the partition's new records have. */
     const keys = new Map<number, Decided>();
@@ -257,12 +271,17 @@ export class HandOut {
     queue: Queue,
     partition: number,
     offset: number,
-    { keyHash, notBeforeMs: readyMs }: UnseenRecord,
+    { keyHash, notBeforeMs }: UnseenRecord,
     keys: Map<number, Decided>,
     plan: Plan,
   ): void {
     const isBlocked = keys.has(keyHash) || this.#changes.isKeyHeld(queue, partition, keyHash);
-    const isLeased = !isBlocked && readyMs <= this.#replica.writes.entryMs;
+    const nowMs = this.#replica.writes.entryMs;
+    const isPassed = plan.heldBelow !== undefined;
+    const isLeased =
+      !isBlocked && notBeforeMs <= nowMs && !isPassed && !isKeyPaused(queue, keyHash);
+    // Messages are leased in the order of these times, so those that are only passed keep about their order.
+    const readyMs = isPassed ? Math.max(notBeforeMs, nowMs) : notBeforeMs;
     if (keyHash !== 0 && !isBlocked) this.#gathering.isFree(queue, partition, keyHash);
     const gathers = isBlocked && this.#gathering.isOneTooMany(queue, partition, keyHash);
     const attempts = gathers ? GATHERS : 0;
@@ -280,7 +299,10 @@ export class HandOut {
     const replica = this.#replica;
     const changes = this.#changes;
     replica.batcher.open(bytesOf(plan));
-    const leasedUntilMs = replica.batcher.timestampMs + leaseMs;
+    const { timeoutMs } = queue.settings;
+    const grantedMs = Math.min(leaseMs, timeoutMs ?? Infinity);
+    const leasedUntilMs = replica.batcher.timestampMs + grantedMs;
+    const spanMs = timeoutMs === undefined ? 0 : grantedMs;
     const tag = replica.writes.openIndex % 2 ** 32;
     const messages: LeasedMessage[] = [];
     for (const { message, isNew, isLeased } of decided) {
@@ -291,11 +313,11 @@ export class HandOut {
       }
       const attempts = message.attempts + 1;
       const readyMs = leasedUntilMs + pauseAfter(queue.settings, attempts);
-      const leased = { ...message, attempts, readyMs, leasedUntilMs, tag };
+      const leased = { ...message, attempts, readyMs, leasedUntilMs, spanMs, tag };
       changes.hold(queue, leased, how);
       const { partition, offset } = message;
       const lease = leaseText(leased);
-      messages.push({ partition, offset, attempt: attempts, lease, leasedUntilMs });
+      messages.push({ partition, offset, attempt: attempts, lease, leasedUntilMs, timeoutMs });
     }
     changes.added(plan.added);
     for (const message of lost) changes.settle(queue, message, SETTLED.lost);

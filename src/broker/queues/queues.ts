@@ -34,6 +34,7 @@ import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
+import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
 import { type FoundJobs, type JobRequest, JobSearch } from "./job-search.ts";
 import { Gathering } from "./key-backlog.ts";
@@ -43,6 +44,7 @@ import { QueueChanges } from "./queue-changes.ts";
 import { type MessageCounts, QueueCounts } from "./queue-counts.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
+import { Steering, steeringRefusal } from "./steering.ts";
 import { type ReadRecords, UnseenRecords } from "./unseen.ts";
 import { type Leased, type LeaseRequest, noSuchQueue, WorkerLines } from "./worker-lines.ts";
 
@@ -71,6 +73,8 @@ export interface QueueStatus extends MessageCounts {
   readonly deadTotal: number;
   /** Number of messages whose records were deleted before they were settled. */
   readonly lost: number;
+  /** Number of jobs that this node has discarded since its start. */
+  readonly discarded: number;
   readonly waitingWorkers: number;
   /** Why the work queue cannot deliver or dead-letter messages; undefined when it can. */
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
@@ -99,7 +103,7 @@ export type QueueApi = Pick<
   | "settle"
   | "resend"
   | "memoryBytes"
->;
+> & { readonly steering: Pick<Steering, "pause" | "discard"> };
 
 /** The broker components that the work queues depend on. */
 interface QueueParts {
@@ -114,6 +118,7 @@ interface QueueParts {
 
 /** Manages work queues on the leader: leases their messages to workers, and settles the messages. */
 export class Queues {
+  readonly steering: Steering;
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
   readonly #members: GroupMembers;
@@ -164,11 +169,18 @@ export class Queues {
       this.#deadLetters.giveUp(queue, message, "attempts").catch(rethrow);
     };
     const parts = { replica, changes, unseen: this.#unseen, gathering, giveUp };
-    this.#lines = new WorkerLines(replica, new HandOut(parts, tuning), tuning);
+    const handOut = new HandOut(parts, tuning);
+    this.#lines = new WorkerLines(replica, handOut, tuning);
     this.#lost = new LostMessages(replica, changes, gathering, tuning);
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
     this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
+    const discard = new Discard({ ...parts, handOut, read }, tuning);
+    const find = this.#find.bind(this);
+    this.steering = new Steering(
+      { replica, controls, discard, redrive: this.#redrive, find },
+      tuning,
+    );
     replica.leadership.onEnd(() => this.#drop());
   }
 
@@ -190,7 +202,10 @@ export class Queues {
       const known = state.queues.byName(topic.id, group);
       const settings = { ...(known?.settings ?? USUAL), ...asked };
       if (settings.isRetaining && !this.#changes.mayReturn) return refused(CANNOT_RETAIN);
-      const refusal = this.#refusalOf(topic, group, known, settings);
+      const isSteered = (settings.timeoutMs ?? settings.rate) !== undefined;
+      const refusal =
+        (isSteered ? steeringRefusal(this.#replica) : undefined) ??
+        this.#refusalOf(topic, group, known, settings);
       if (refusal !== undefined) return refused(refusal);
       const queueId = known?.id ?? state.topicIdMax + 1;
       const set = { kind: "queueSet", queueId, topicId: topic.id, group, settings } as const;
@@ -431,6 +446,7 @@ export class Queues {
       dead: queue.total("deadCount") - queue.total("redrivenCount"),
       deadTotal: queue.total("deadCount"),
       lost: queue.total("lostCount"),
+      discarded: this.steering.discardedOf(queue),
       waitingWorkers: this.#lines.sizeOf(queue),
       trouble: this.#deadLetters.troubleOf(queue) ?? (isFull ? "too_many_messages" : undefined),
     };

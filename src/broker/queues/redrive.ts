@@ -47,6 +47,8 @@ export interface LetterFilter {
   /** The place of the letter in the dead-letter topic. */
   readonly partition?: number | undefined;
   readonly offset?: number | undefined;
+  /** The place of the job in its own topic. */
+  readonly place?: Pick<Origin, "partition" | "offset"> | undefined;
 }
 
 /** A request to give dead letters back to their queues (a redrive). */
@@ -55,6 +57,8 @@ export interface RedriveRequest {
   readonly topic: string;
   readonly max: number;
   readonly only?: LetterFilter;
+  /** If set, the letters count as sent, and their jobs do not come back. */
+  readonly isDiscarding?: true;
   /** Whether the client that requests the redrive may write to a topic. */
   readonly mayWrite: (topic: string) => boolean;
 }
@@ -225,6 +229,11 @@ export class Redrive {
         this.#count(run, "skipped");
         continue;
       }
+      if (run.request.isDiscarding) {
+        this.#revival.discard(queue, origin, PROGRESS_RESERVED_BYTES);
+        this.#count(run, "discarded");
+        continue;
+      }
       const isStored = await term.after(this.#revival.isStored(letter, origin, queue));
       if (this.#refusal(run) !== undefined) break;
       const revived =
@@ -246,7 +255,7 @@ export class Redrive {
   }
 
   /** Counts what became of the run's next letter, and records that no later redrive takes it again. */
-  #count(run: Run, revived: Revived): void {
+  #count(run: Run, revived: Revived | "discarded"): void {
     if (revived === "skipped") this.#parts.replica.batcher.open(PROGRESS_RESERVED_BYTES);
     run.result[revived === "skipped" ? "skipped" : "redriven"] += 1;
     if (revived === "copied") run.result.copied += 1;
@@ -299,7 +308,7 @@ const NOT_YET = refuse(
 );
 
 function matches(
-  { topic, group, key }: LetterFilter = {},
+  { topic, group, key, place }: LetterFilter = {},
   letter: PackedRecord,
   origin: Origin | undefined,
 ): boolean {
@@ -308,5 +317,8 @@ function matches(
   const isOfQueue =
     (topic === undefined || topic === origin?.topic) &&
     (group === undefined || group === origin?.group);
-  return hasKey && isOfQueue;
+  const isAtPlace =
+    place === undefined ||
+    (place.partition === origin?.partition && place.offset === origin.offset);
+  return hasKey && isOfQueue && isAtPlace;
 }

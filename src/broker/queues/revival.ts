@@ -101,10 +101,22 @@ export class Revival {
       changes.hold(queue, { partition, offset, keyHash, ...due }, HELD.back);
       changes.added(1);
     } else this.#copy(believed, topic, bytes);
-    const counted = partition < topic.partitions ? partition : 0;
+    this.#uncountDead(queue, origin);
+    return succeed(isHeld ? "held" : "copied");
+  }
+
+  /** Takes a letter's job out of its queue's count of dead jobs. @param moreBytes Space to reserve in the same entry. */
+  discard(queue: Queue, origin: Origin, moreBytes: number): void {
+    this.#replica.batcher.open(moreBytes + QUEUE_ADVANCED_BYTES);
+    this.#uncountDead(queue, origin);
+  }
+
+  #uncountDead(queue: Queue, { partition }: Origin): void {
+    const changes = this.#changes;
+    const counted =
+      partition < (this.#replica.state.byId(queue.topicId)?.partitions ?? 0) ? partition : 0;
     const { deadCount, redrivenCount } = changes.positionOf(queue, counted);
     changes.count(queue, counted, "redrivenCount", Math.min(1, deadCount - redrivenCount));
-    return succeed(isHeld ? "held" : "copied");
   }
 
   /** Whether a queue holds a record, has gathered it, or has not reached it yet. */

@@ -91,9 +91,14 @@ export class Settling {
     const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
     if (kind === "reject" || isExhausted) return "later";
     batcher.open(MESSAGE_HELD_BYTES);
-    if (kind === "ack") this.#changes.settle(queue, message, SETTLED.done);
-    else this.#changes.hold(queue, this.#changed(queue, message, settlement), HELD.again);
-    return OUTCOMES[kind];
+    if (kind === "ack") {
+      this.#changes.settle(queue, message, SETTLED.done);
+      return OUTCOMES[kind];
+    }
+    const changed = this.#changed(queue, message, settlement);
+    this.#changes.hold(queue, changed, HELD.again);
+    // The time limit was lowered during the attempt.
+    return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
   }
 
   #changed(queue: Queue, message: HeldMessage, settlement: Settlement): HeldMessage {
@@ -102,15 +107,26 @@ export class Settling {
     const pauseMs = pauseAfter(settings, message.attempts);
     switch (settlement.kind) {
       case "extend": {
-        const leasedUntilMs = nowMs + (settlement.leaseMs ?? settings.leaseMs);
-        return { ...message, leasedUntilMs, readyMs: leasedUntilMs + pauseMs };
+        const { timeoutMs = Infinity } = settings;
+        // An attempt that began without a time limit counts from its first extension under one.
+        const startMs = message.spanMs ? message.leasedUntilMs - message.spanMs : nowMs;
+        const wantedMs = nowMs + (settlement.leaseMs ?? settings.leaseMs);
+        const leasedUntilMs = Math.max(nowMs, Math.min(wantedMs, startMs + timeoutMs));
+        const spanMs = timeoutMs === Infinity ? 0 : Math.min(leasedUntilMs - startMs, timeoutMs);
+        return { ...message, leasedUntilMs, spanMs, readyMs: leasedUntilMs + pauseMs };
       }
       case "retry": {
         const delayMs = Math.min(settlement.delayMs ?? pauseMs, PAUSE_MS_MAX);
-        return { ...message, leasedUntilMs: 0, readyMs: nowMs + delayMs };
+        return { ...message, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
       }
       default:
-        return { ...message, attempts: message.attempts - 1, leasedUntilMs: 0, readyMs: nowMs };
+        return {
+          ...message,
+          attempts: message.attempts - 1,
+          leasedUntilMs: 0,
+          spanMs: 0,
+          readyMs: nowMs,
+        };
     }
   }
 

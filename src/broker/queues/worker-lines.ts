@@ -8,6 +8,7 @@ import { type Replica, topicRecordsKey } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
+import { Rates } from "./rates.ts";
 
 /** A worker's request to lease messages from a work queue. */
 export interface LeaseRequest {
@@ -47,11 +48,13 @@ export class WorkerLines {
   readonly #replica: Replica;
   readonly #handOut: HandOut;
   readonly #tuning: BrokerTuning;
+  readonly #rates: Rates;
   readonly #lines = new Map<number, Line>();
 
   constructor(replica: Replica, handOut: HandOut, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#handOut = handOut;
+    this.#rates = new Rates(replica);
     this.#tuning = tuning;
   }
 
@@ -104,11 +107,15 @@ export class WorkerLines {
         resolve(fail(refusal ?? noSuchQueue(request.topic, request.group)));
         continue;
       }
-      if (this.#readsFirst(queue, topic, worker)) break;
+      const limit = Math.min(request.limit, this.#rates.allowed(queue));
+      // The workers that wait are served again at each tick.
+      if (limit === 0) this.#answerImpatient(queue, line);
+      if (limit === 0 || this.#readsFirst(queue, topic, worker)) break;
       const leaseMs = request.leaseMs ?? queue.settings.leaseMs;
-      const handed = this.#handOut.lease(queue, topic, request.limit, leaseMs);
+      const handed = this.#handOut.lease(queue, topic, limit, leaseMs);
       const { messages, isChanged, reading } = handed;
       if (messages.length > 0) {
+        this.#rates.count(queue, messages.length);
         line.workers.delete(worker);
         const answer = succeed({ topicId: topic.id, messages });
         callbacks.add(
@@ -155,12 +162,16 @@ export class WorkerLines {
 
   /** Handles a work queue without available messages: long-polling workers wait for new records, and the others get an empty reply. */
   #wait(queue: Queue, line: Line): void {
+    this.#answerImpatient(queue, line);
+    if (line.workers.size > 0) this.#watch(queue, line);
+  }
+
+  #answerImpatient(queue: Queue, line: Line): void {
     for (const worker of line.workers) {
       if (worker.request.isWaiting) continue;
       line.workers.delete(worker);
       worker.resolve(succeed({ topicId: queue.topicId, messages: [] }));
     }
-    if (line.workers.size > 0) this.#watch(queue, line);
   }
 
   /** Watches a work queue's topic, and leases messages to the waiting workers when new records arrive. */

@@ -33,13 +33,14 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   }
 
   message(
-    { partition, offset, attempt, lease, leasedUntilMs }: LeasedMessage,
+    { partition, offset, attempt, lease, leasedUntilMs, timeoutMs }: LeasedMessage,
     cursor: RecordCursor,
   ): void {
     const writer = this.#writer;
     if (this.#count > 0) writer.comma();
     writer.ofPartition(partition).record(offset, cursor.timestampMs, cursor);
     writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
+    if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
     this.#count += 1;
   }
 

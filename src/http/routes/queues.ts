@@ -1,9 +1,10 @@
 // The HTTP routes of work queues: consumer groups that lease the messages of a topic to workers one by one.
 
+import { isUtf8 } from "node:buffer";
 import type { InferOutput } from "valibot";
 import type { QueueStatus } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
-import { encodeText } from "../../lib/bytes.ts";
+import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
@@ -135,22 +136,32 @@ export const queueRoutes = (services: HttpServices): readonly Route[] => [
   ),
 ];
 
+/** The key of jobs that a body names, if any. */
+export function keyIn(body: {
+  readonly key?: string | undefined;
+  readonly key_b64?: string | undefined;
+}): Result<Uint8Array | undefined, Refusal> {
+  const { key: text, key_b64: base64 } = body;
+  if (base64 === undefined) return succeed(text === undefined ? undefined : encodeText(text));
+  return text === undefined
+    ? succeed(Uint8Array.fromBase64(base64))
+    : fail(invalidParameter("key_b64", base64, "excludes key"));
+}
+
 async function redrive(
   services: HttpServices,
   call: Call,
   body: InferOutput<typeof RedriveBody>,
 ): Promise<Outcome> {
-  const { from, limit = 1000, topic, group, partition, offset, key: text, key_b64: base64 } = body;
+  const { from, limit = 1000, topic, group, partition, offset } = body;
   const refusal = topicRefusal(call.grant, from);
   if (refusal !== undefined) return fail(refusal);
   if (offset !== undefined && partition === undefined)
     return fail(invalidParameter("offset", offset, "needs partition"));
-  if (text !== undefined && base64 !== undefined)
-    return fail(invalidParameter("key_b64", base64, "excludes key"));
-  const textKey = text === undefined ? undefined : encodeText(text);
-  const key = base64 === undefined ? textKey : Uint8Array.fromBase64(base64);
+  const key = keyIn(body);
+  if (!key.ok) return key;
   const mayWrite = (name: string): boolean => topicRefusal(call.grant, name) === undefined;
-  const only = { topic, group, key, partition, offset };
+  const only = { topic, group, key: key.value, partition, offset };
   const sent = await services.deadlines.bound(
     services.broker.queues.resend({ topic: from, max: limit, only, mayWrite }),
   );
@@ -165,7 +176,7 @@ async function set(
   const path = checkPath(GroupPath, call.params);
   if (!path.ok) return path;
   const { topic, group } = path.value;
-  const { dead_letter: deadLetter, order, from = "earliest" } = body;
+  const { dead_letter: deadLetter, order, rate, from = "earliest" } = body;
   for (const name of [topic, deadLetter ?? topic]) {
     const refusal = topicRefusal(call.grant, name);
     if (refusal !== undefined) return fail(refusal);
@@ -182,6 +193,8 @@ async function set(
     ...(order !== undefined && { isOrderedByKey: order === "key" }),
     ...(deadLetter !== undefined && { deadLetter: deadLetter ?? "" }),
     ...(body.retain !== undefined && { isRetaining: body.retain || undefined }),
+    ...(body.timeout_ms !== undefined && { timeoutMs: body.timeout_ms ?? undefined }),
+    ...(rate !== undefined && { rate: rate ? { max: rate.max, perMs: rate.per_ms } : undefined }),
   };
   const done = await deadlines.bound(broker.queues.set({ topic, group, settings, from }));
   if (!done.ok) return done;
@@ -197,6 +210,18 @@ const shownSettings = (settings: QueueSettings) => ({
   order: settings.isOrderedByKey ? "key" : "none",
   dead_letter: settings.deadLetter === "" ? null : settings.deadLetter,
   retain: settings.isRetaining === true,
+  timeout_ms: settings.timeoutMs ?? null,
+  rate: settings.rate ? { max: settings.rate.max, per_ms: settings.rate.perMs } : null,
+  ...shownPause(settings),
+});
+
+/** What of a queue is paused, as replies show it. */
+export const shownPause = ({ isPaused, pausedKeys = [] }: QueueSettings) => ({
+  paused: isPaused === true,
+  paused_keys: pausedKeys.map((base64) => {
+    const key = Uint8Array.fromBase64(base64);
+    return isUtf8(key) ? { key: decodeText(key) } : { key_b64: base64 };
+  }),
 });
 
 const shownStatus = (status: QueueStatus) => ({

@@ -72,6 +72,31 @@ export const QueueBody = v.object({
       ),
     ),
   ),
+  timeout_ms: v.optional(
+    v.nullable(
+      integerInBody(
+        LEASE_MS_MIN,
+        limits.QUEUE_TIMEOUT_MS_MAX,
+        "An attempt ends after this time, however often it is extended. `null`, the default: no limit.",
+      ),
+    ),
+  ),
+  rate: v.optional(
+    v.nullable(
+      v.pipe(
+        v.object(
+          {
+            max: integerInBody(1, limits.QUEUE_RATE_MAX, "Number of messages."),
+            per_ms: integerInBody(LEASE_MS_MIN, limits.QUEUE_PAUSE_MS_MAX, "The period."),
+          },
+          "must be an object with max and per_ms",
+        ),
+        v.description(
+          "All workers together get at most `max` messages in any `per_ms`, retries included. `null`, the default: no limit.",
+        ),
+      ),
+    ),
+  ),
   from: v.optional(
     v.pipe(
       anyCase(v.picklist(["earliest", "latest"], "must be one of earliest, latest")),
@@ -172,14 +197,7 @@ export const SettleBody = v.object({
   ),
 });
 
-/** Body of a redrive request, which gives dead letters back to their queues. */
-export const RedriveBody = v.object({
-  from: nameInBody("The dead-letter topic."),
-  limit: v.optional(
-    integerInBody(1, limits.REDRIVEN_MESSAGES_MAX, "Maximum number of messages. Default 1000."),
-  ),
-  topic: v.optional(nameInBody("Only jobs that died in a queue of this topic.")),
-  group: v.optional(labelInBody("Only jobs that died in a queue with this name.")),
+const jobKey = {
   key: v.optional(textInBody("Only jobs with this key.")),
   key_b64: v.optional(
     v.pipe(
@@ -188,6 +206,44 @@ export const RedriveBody = v.object({
       v.description("Only jobs with this key, in base64."),
     ),
   ),
+};
+
+/** Body of a request that pauses or resumes a queue, or one key. */
+export const PauseBody = v.object(jobKey);
+
+/** Body of a request that discards jobs. */
+export const DiscardBody = v.object({
+  state: v.optional(
+    v.pipe(
+      anyCase(v.picklist(["waiting", "dead"], "must be one of waiting, dead")),
+      v.description("`waiting`, the default: ready and delayed jobs."),
+    ),
+  ),
+  ...jobKey,
+  partition: v.optional(
+    integerInBody(0, PARTITIONS_PER_TOPIC_MAX - 1, "The partition of one job."),
+  ),
+  offset: v.optional(
+    integerInBody(
+      0,
+      Number.MAX_SAFE_INTEGER,
+      "Its offset in the queue's topic, also if it is dead.",
+    ),
+  ),
+  limit: v.optional(
+    integerInBody(1, limits.REDRIVEN_MESSAGES_MAX, "Maximum number of jobs. Default 1000."),
+  ),
+});
+
+/** Body of a redrive request, which gives dead letters back to their queues. */
+export const RedriveBody = v.object({
+  from: nameInBody("The dead-letter topic."),
+  limit: v.optional(
+    integerInBody(1, limits.REDRIVEN_MESSAGES_MAX, "Maximum number of messages. Default 1000."),
+  ),
+  topic: v.optional(nameInBody("Only jobs that died in a queue of this topic.")),
+  group: v.optional(labelInBody("Only jobs that died in a queue with this name.")),
+  ...jobKey,
   partition: v.optional(
     integerInBody(0, PARTITIONS_PER_TOPIC_MAX - 1, "Only this partition of the dead-letter topic."),
   ),
@@ -209,6 +265,24 @@ export const LeasesQuery = v.object({
   limit: atMost(limits.LEASED_MESSAGES_MAX, "Maximum number of messages. Default 100."),
 });
 
+const pause = {
+  paused: v.boolean(),
+  paused_keys: v.array(
+    v.strictObject({ key: v.optional(v.string()), key_b64: v.optional(v.string()) }),
+  ),
+};
+
+/** Reply to a request that pauses or resumes. */
+export const PauseReply = v.strictObject({ ok: yes, ...pause });
+
+/** Reply to a request that discards jobs. */
+export const DiscardReply = v.strictObject({
+  ok: yes,
+  discarded: count,
+  leased: v.pipe(count, v.description("Such jobs that stay, because a worker has them.")),
+  more: v.pipe(v.boolean(), v.description("Whether `limit` was reached before the last job.")),
+});
+
 const settings = {
   mode: v.literal("queue"),
   lease_ms: count,
@@ -217,6 +291,9 @@ const settings = {
   order: v.picklist(["none", "key"]),
   dead_letter: v.nullable(v.string()),
   retain: v.boolean(),
+  timeout_ms: v.nullable(count),
+  rate: v.nullable(v.strictObject({ max: count, per_ms: count })),
+  ...pause,
 };
 
 /** Reply to a request that creates or changes a work queue. */
@@ -355,6 +432,9 @@ export const LeaseReply = v.strictObject({
       attempt: v.pipe(count, v.description("How often the message was handed out, now included.")),
       lease: v.pipe(v.string(), v.description("Names the message when it is settled.")),
       leased_until_ms: count,
+      timeout_ms: v.optional(
+        v.pipe(count, v.description("The queue's time limit for this attempt, if it has one.")),
+      ),
     }),
   ),
   count,

@@ -1,0 +1,44 @@
+// Which keys of a work queue are paused. The settings have the keys themselves, and messages only their hashes.
+
+import { fail, type Result, succeed } from "../../lib/result.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import type { QueueSettings } from "../../model/queue.ts";
+import type { Queue } from "../../topics/mod.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { keyHashOf } from "./unseen.ts";
+
+const hashes = new WeakMap<readonly string[], ReadonlySet<number>>();
+
+/** Whether the jobs whose key has this hash are paused. */
+export function isKeyPaused(queue: Queue, keyHash: number): boolean {
+  const { pausedKeys } = queue.settings;
+  if (pausedKeys === undefined) return false;
+  const paused =
+    hashes.get(pausedKeys) ??
+    new Set(pausedKeys.map((key) => keyHashOf(queue, Uint8Array.fromBase64(key))));
+  hashes.set(pausedKeys, paused);
+  return paused.has(keyHash);
+}
+
+/** The settings of a queue after it, or one of its keys, is paused or resumed. */
+export function withPause(
+  { group, settings }: Queue,
+  key: Uint8Array | undefined,
+  isPaused: boolean,
+  { pausedKeysMax, pausedKeyCharsMax }: BrokerTuning,
+): Result<QueueSettings, Refusal> {
+  if (key === undefined) return succeed({ ...settings, isPaused: isPaused || undefined });
+  if (!settings.isOrderedByKey) {
+    const message = `Queue ${group} does not tell jobs apart by their keys: only a queue with "order":"key" can pause one`;
+    return fail(refuse("invalid_parameter", message, { parameter: "key" }));
+  }
+  const keys = new Set(settings.pausedKeys);
+  if (isPaused) keys.add(key.toBase64());
+  else keys.delete(key.toBase64());
+  const pausedKeys = [...keys].sort();
+  if (isPaused && (keys.size > pausedKeysMax || pausedKeys.join("").length > pausedKeyCharsMax)) {
+    const message = `Cannot pause another key of queue ${group}: the limits are ${pausedKeysMax} keys, and ${(3 * pausedKeyCharsMax) / 4} bytes in all`;
+    return fail(refuse("limit_exceeded", message, { limit: "paused_keys", max: pausedKeysMax }));
+  }
+  return succeed({ ...settings, pausedKeys: keys.size === 0 ? undefined : pausedKeys });
+}

@@ -14,7 +14,7 @@ import type { TopicsTuning } from "./tuning.ts";
 
 const SLOT_BYTES = 48;
 /** Memory of an entry in a map of numbers. */
-const SPAN_BYTES = 48;
+const SPAN_OVERHEAD_BYTES = 48;
 /** The null value for the memory address of a queue message. */
 export const NONE = -1;
 /** The heap position of a queue message that is in no heap: it is not the first of its chain. */
@@ -41,7 +41,7 @@ export class MessageTable {
   /** Bytes of memory that the unsettled messages of all work queues take, without the queues' heaps. */
   get memoryBytes(): number {
     const indexBytes = this.#byOffset.bytes + this.#lastOfKey.bytes;
-    return this.#arena.pageBytes + indexBytes + this.#spans.size * SPAN_BYTES;
+    return this.#arena.pageBytes + indexBytes + this.#spans.size * SPAN_OVERHEAD_BYTES;
   }
 
   /** Records a message's position in one of its work queue's heaps. */

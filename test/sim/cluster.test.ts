@@ -56,6 +56,9 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   aborted_record_replaces: 246,
   aborted_end_not_passed: 23,
   aborted_records_exported: 23,
+  steering_start_forgotten: 4,
+  steering_rate_per_request: 8,
+  steering_pause_ignored: 17,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;

@@ -10,6 +10,7 @@
 //   --plain                with --cluster: draws nothing of cluster/circumstances.ts by chance
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
 //   --epochs               with --cluster: every seed has a group of Kafka's consumer protocol
+//   --steer                with --cluster: every seed has time limits, rates, pauses and discards of work queues
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
 //   --bucket               with --cluster: every seed has a bucket
 //   --compact              with --cluster: every seed has a compacted topic
@@ -44,6 +45,7 @@ const { values } = parseArgs({
     plain: { type: "boolean", default: false },
     txn: { type: "boolean", default: false },
     epochs: { type: "boolean" },
+    steer: { type: "boolean" },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
     bucket: { type: "boolean", default: false },
@@ -110,6 +112,7 @@ function clusterRun(name: string | undefined): Run {
     hasProducers: !values.noproducers,
     hasTransactions: values.txn,
     hasEpochMembers: values.epochs,
+    hasSteering: values.steer,
     hasBucket: values.bucket,
     ...(bug && optionsFor(bug)),
   };

@@ -110,7 +110,8 @@ export class Discard {
     if (refusal !== undefined) return fail(refusal);
     const first = this.#firstUnsettled(run, partition, from);
     if (first >= end) return succeed(end);
-    const { offsets, records, to } = await run.term.after(this.#read(run, partition, first, end));
+    const { term } = run;
+    const { offsets, records, to } = await term.after(this.#read(run, partition, first, end));
     const late = this.#refusal(run);
     if (late !== undefined) return fail(late);
     const last = offsets[records.findLastIndex((keyHash) => keyHash !== undefined)] ?? 0;

@@ -26,6 +26,8 @@ export interface Demands {
   readonly hasTransactions?: boolean;
   /** False: never, unlike the others. */
   readonly hasEpochMembers?: boolean | undefined;
+  /** Likewise. */
+  readonly hasSteering?: boolean | undefined;
   readonly hasBucket?: boolean;
   readonly hasCompaction?: boolean;
 }
@@ -38,11 +40,12 @@ export function planOf(prng: Prng, demands: Demands): ClusterPlan {
   const hasCompaction = demands.hasCompaction || isDrawn("compaction", hasRecovery ? 0.6 : 0.15);
   const hasBucket = demands.hasBucket || isDrawn("bucket", 0.15);
   const hasTransactions = demands.hasTransactions || isDrawn("transactions", 0.2);
-  let plan = drawClusterPlan(prng.fork("plan"), demands.hasQueues);
+  const hasSteering = demands.hasSteering ?? isDrawn("steering", 0.4);
+  let plan = drawClusterPlan(prng.fork("plan"), demands.hasQueues, demands.hasSteering ? 0.7 : 0.2);
   const isUpgraded = plan.upgrade !== undefined;
   if (hasCompaction) plan = withCompaction(plan, prng.fork("passes"));
   if (hasBucket) plan = withHistory(plan, prng.fork("history"));
-  plan = { ...plan, hasCompaction, hasBucket, hasTransactions };
+  plan = { ...plan, hasCompaction, hasBucket, hasTransactions, hasSteering };
   if (demands.hasEpochMembers ?? isDrawn("epoch group", 0.2))
     plan = { ...plan, hasEpochMembers: true, memberShare: Math.max(plan.memberShare, 0.3) };
   if (demands.isPlain) return plan;

@@ -125,6 +125,8 @@ export interface ClusterPlan {
   readonly hasTransactions: boolean;
   /** Whether a group uses Kafka's consumer protocol. */
   readonly hasEpochMembers: boolean;
+  /** Whether work queues get time limits, rates, pauses and discards. */
+  readonly hasSteering: boolean;
   readonly hasCompaction: boolean;
   /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
   readonly changesPolicy: boolean;
@@ -145,10 +147,10 @@ const KIB = 1024;
  * Draws the random parameters of a cluster simulation. Clients use work queues unless `hasQueues` is false. Seeds that
  * were recorded before work queues existed reproduce their failures only without queues.
  */
-export function drawClusterPlan(prng: Prng, hasQueues = true): ClusterPlan {
+export function drawClusterPlan(prng: Prng, hasQueues = true, jobsShare = 0.2): ClusterPlan {
   const plan = drawAnyPlan(prng, hasQueues);
   const jobs = prng.fork("jobs");
-  if (!hasQueues || !jobs.chance(0.2)) return plan;
+  if (!hasQueues || !jobs.chance(jobsShare)) return plan;
   // A job needs a dozen requests from its produce to its second lease, so some worlds do little else, and have fewer faults.
   const broker = { ...plan.tuning.broker, queueChainMax: 1 + jobs.below(2) };
   return {
@@ -264,6 +266,7 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
     hasBucket: false,
     hasTransactions: false,
     hasEpochMembers: false,
+    hasSteering: false,
     hasCompaction: false,
     changesPolicy: false,
     hoardShare: 0,

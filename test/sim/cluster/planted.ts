@@ -74,6 +74,7 @@ export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
   hasBucket: bug.startsWith("bucket_"),
   hasCompaction: bug === "tombstones_early",
   hasEpochMembers: bug.startsWith("epoch_"),
+  hasSteering: bug.startsWith("steering_"),
   hasProducers: bug.startsWith("producer_"),
 });
 

@@ -39,6 +39,10 @@ export interface LedgerQueue {
   readonly settled: Map<string, { readonly how: number; readonly tag: number }>;
   /** The messages that a redrive has brought back at some time. */
   readonly redriven: Set<string>;
+  /** When the latest attempt of each message began. */
+  readonly startedMs: Map<string, number>;
+  /** The keys, in base64, that an operator knows to be paused; "" is the whole queue. */
+  readonly paused: Set<string>;
 }
 
 /** A dead letter that no redrive has taken yet. */
@@ -61,6 +65,9 @@ const isFor = ({ group }: LedgerQueue, record: LedgerRecord | undefined): boolea
   (record?.copiedFor ?? group) === group &&
   (record?.transaction?.state ?? "committed") === "committed";
 
+const isPausedIn = (settings: QueueSet["settings"], key: string): boolean =>
+  key === "" ? settings.isPaused === true : settings.pausedKeys?.includes(key) === true;
+
 /** The expected state of all work queues, according to the committed log entries. */
 export class QueueLedger {
   readonly #queues = new Map<number, LedgerQueue>();
@@ -70,7 +77,9 @@ export class QueueLedger {
   readonly #copies = new Set<string>();
   readonly #letters: Letter[] = [];
   /** How often redrives have held a record again or appended a copy, and how many records were found for a gatherer. */
-  readonly counts = { held: 0, copied: 0, gathered: 0 };
+  readonly counts = { held: 0, copied: 0, gathered: 0, discarded: 0, cutShort: 0 };
+  /** What operators have asked to discard: topic, group, and a key in base64 or `partition/offset`. */
+  readonly unwanted = new Set<string>();
   readonly #timeOf: (index: number) => number;
 
   /** @param timeOf Returns the timestamp of the log entry at an index. */
@@ -114,10 +123,27 @@ export class QueueLedger {
     const known = this.#queues.get(queueId);
     if (known !== undefined) {
       known.settings.push(settings);
+      for (const key of known.paused) if (!isPausedIn(settings, key)) known.paused.delete(key);
       return;
     }
     const empty = { next: [], held: new Map(), settled: new Map(), redriven: new Set<string>() };
-    this.#queues.set(queueId, { id: queueId, topic, group, settings: [settings], ...empty });
+    const steered = { startedMs: new Map(), paused: new Set<string>() };
+    this.#queues.set(queueId, {
+      id: queueId,
+      topic,
+      group,
+      settings: [settings],
+      ...empty,
+      ...steered,
+    });
+  }
+
+  /** Notes the reply to a pause, unless a resume may have overtaken it. @param known Number of settings before the request. */
+  paused(queue: LedgerQueue, key: string, known: number): boolean {
+    const since = queue.settings.slice(known);
+    const holds = since.length > 0 && since.every((settings) => isPausedIn(settings, key));
+    if (holds) queue.paused.add(key);
+    return holds;
   }
 
   delete(queueId: number): void {
@@ -158,6 +184,12 @@ export class QueueLedger {
     if (command.kind === COMMAND.messageHeld) {
       const after = heldMessageOf(command);
       this.#held(queue, what, before, after, header);
+      this.#checkTimeLimit(
+        queue,
+        what,
+        after.leasedUntilMs - (queue.startedMs.get(name) ?? 0),
+        before?.tag === after.tag,
+      );
       queue.held.set(name, after);
       return;
     }
@@ -169,7 +201,18 @@ export class QueueLedger {
     const { floor } = queue.topic.partitions[command.partition] ?? { floor: 0 };
     if (how === SETTLED.done) claim(isLive, `${what} is acknowledged by a worker that lost it`);
     else if (how === SETTLED.dead) claim(isLive || isExhausted, `${what} is given up too early`);
-    else claim(before.offset < floor, `${what} is said to be lost, and is there`);
+    else if (how === SETTLED.discarded) {
+      const names = [name, record.produce.key?.toBase64()];
+      const isUnwanted = names.some((one) =>
+        this.unwanted.has(`${queue.topic.name} ${queue.group} ${one}`),
+      );
+      claim(isUnwanted, `${what} is discarded, and nobody asked for it`);
+      claim(
+        before.leasedUntilMs <= header.timestampMs,
+        `${what} is discarded while a worker has it`,
+      );
+      this.counts.discarded += 1;
+    } else claim(before.offset < floor, `${what} is said to be lost, and is there`);
     queue.held.delete(name);
     queue.settled.set(name, { how, tag });
     if (how !== SETTLED.dead) return;
@@ -196,11 +239,25 @@ export class QueueLedger {
       this.#checkDelay(queue, what, after, timestampMs);
       this.#checkOrder(queue, what, after, timestampMs);
       const { partition, offset, attempts, tag } = after;
+      const key = queue.topic.partitions[partition]?.records[offset]?.produce.key?.toBase64() ?? "";
+      claim(!queue.paused.has("") && !queue.paused.has(key), `${what} is handed out in a pause`);
+      queue.startedMs.set(`${partition}/${offset}`, timestampMs);
       this.#leases.add(`${queue.id} ${partition}.${offset}.${attempts}.${tag.toString(16)}`);
       return;
     }
     const isFree = before === undefined || before.attempts === GATHERS;
     claim(isFree || (isLive && isSame), `${what} changes without its worker`);
+  }
+
+  #checkTimeLimit(
+    { settings }: LedgerQueue,
+    what: string,
+    spanMs: number,
+    isExtended: boolean,
+  ): void {
+    const limitMs = Math.max(...settings.map(({ timeoutMs = Infinity }) => timeoutMs));
+    claim(spanMs <= limitMs, `${what} is leased for ${spanMs} ms, and its limit is ${limitMs}`);
+    if (isExtended && spanMs === limitMs) this.counts.cutShort += 1;
   }
 
   #takeLetter(job: string): Letter | undefined {

@@ -10,6 +10,7 @@ import type { Client, Clients } from "./clients.ts";
 import type { Ledger, LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
 import { DEAD_LETTERS, type LedgerQueue } from "./queue-ledger.ts";
+import { QueueSteering } from "./queue-steering.ts";
 import type { ClusterWorld } from "./world.ts";
 
 const GROUPS = ["work", "keyed"];
@@ -42,6 +43,7 @@ export function* copiesOf({ topics }: Ledger): Generator<AppendOperation> {
 
 /** Sends and checks the work queue requests of simulated clients. */
 export class QueueCalls {
+  readonly steering: QueueSteering;
   readonly #world: ClusterWorld;
   readonly #clients: Clients;
   readonly #prng: Prng;
@@ -52,6 +54,7 @@ export class QueueCalls {
     this.#world = world;
     this.#clients = clients;
     this.#prng = prng;
+    this.steering = new QueueSteering(world, clients, prng.fork("steering"));
   }
 
   #pick<T>(choices: readonly T[]): T {
@@ -76,6 +79,7 @@ export class QueueCalls {
     const { ledger } = this.#world;
     const group = this.#pick(GROUPS);
     const queue = ledger.queues.byName(topic.id, group);
+    if (queue !== undefined && this.steering.begin(client, queue)) return;
     const act = this.#prng.below(100);
     if (ledger.deadLettersId === undefined) this.#createDeadLetters(client);
     else if (queue === undefined || act < 3) this.#set(client, topic, group);
@@ -102,6 +106,7 @@ export class QueueCalls {
       isOrderedByKey: group === "keyed",
       deadLetter: this.#pick([DEAD_LETTERS, DEAD_LETTERS, ""]),
       isRetaining: this.#prng.chance(0.2) || undefined,
+      ...this.steering.limits,
     };
     const request = { topic, group, settings, from: "earliest" } as const;
     this.#clients.ask(client, {
@@ -134,7 +139,10 @@ export class QueueCalls {
     });
   }
 
-  #lease(client: Client, { id, topic: { name: topic }, group }: LedgerQueue): void {
+  #lease(client: Client, queue: LedgerQueue): void {
+    const { id, group } = queue;
+    const topic = queue.topic.name;
+    const askedAt = this.#world.now;
     const isWaiting = this.#prng.chance(0.3);
     const limit = this.#pick([1, 1, 3, 20]);
     const request = { topic, group, limit, leaseMs: undefined, isWaiting };
@@ -142,10 +150,12 @@ export class QueueCalls {
       what: `lease ${topic} ${group} ${limit}${isWaiting ? " waiting" : ""}`,
       isRepeatable: true,
       ask: ({ broker }) => broker?.queues.lease(request).leased,
-      judge: ({ topicId, messages }) => {
+      judge: ({ topicId, messages }, node) => {
         // The topic or the work queue was deleted in the meantime. A new topic or queue may have the same name.
         const { queues } = this.#world.ledger;
-        if (queues.byName(topicId, group)?.id === id) this.#took(id, topic, group, messages);
+        if (queues.byName(topicId, group)?.id !== id) return;
+        this.#took(id, topic, group, messages);
+        this.steering.granted(node, queue, askedAt, messages.length);
       },
     });
   }
@@ -213,9 +223,12 @@ export class QueueCalls {
     if (leader === undefined || now < this.#busyUntilMs) return false;
     this.#busyUntilMs = now + AGAIN_MS;
     for (const topic of ledger.topics.values())
-      for (const group of GROUPS)
-        if (topic.isAlive && ledger.queues.byName(topic.id, group) !== undefined)
-          this.#drain(leader, topic.name, group);
+      for (const group of topic.isAlive ? GROUPS : []) {
+        const queue = ledger.queues.byName(topic.id, group);
+        const lifted = queue && this.steering.lift(leader, queue);
+        if (lifted !== undefined) this.#againAfter(leader, lifted, () => 0);
+        else if (queue !== undefined) this.#drain(leader, topic.name, group);
+      }
     return false;
   }
 
@@ -233,9 +246,12 @@ export class QueueCalls {
       );
       return broker.queues.settle({ topic, group, settlements });
     });
-    if (answer !== undefined)
-      this.#world.later(node, answer, () => {
-        this.#busyUntilMs = Math.min(this.#busyUntilMs, this.#world.now + pauseMs);
-      });
+    if (answer !== undefined) this.#againAfter(node, answer, () => pauseMs);
+  }
+
+  #againAfter(node: ClusterNode, answer: Promise<unknown>, pauseMs: () => number): void {
+    this.#world.later(node, answer, () => {
+      this.#busyUntilMs = Math.min(this.#busyUntilMs, this.#world.now + pauseMs());
+    });
   }
 }

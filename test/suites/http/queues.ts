@@ -50,6 +50,54 @@ export function queueTests(client: () => ContractClient): void {
       expect(waiting.json.messages).toMatchObject([{ offset: 1, attempts: 1, lease: null }]);
     });
 
+    test("have a time limit and a rate, and refuse bad ones without a change", async () => {
+      const limits = { timeout_ms: 5000, rate: { max: 2, per_ms: 3_600_000 } };
+      const topic = await queue(limits);
+      const set = (body: object) =>
+        client().call("PUT", `/broker/groups/${topic}/g`, { body: { mode: "queue", ...body } });
+      for (const [parameter, bad] of [
+        ["timeout_ms", { timeout_ms: 0 }],
+        ["rate.max", { rate: { max: 0, per_ms: 1000 } }],
+        ["rate.per_ms", { rate: { max: 1, per_ms: 1 } }],
+      ] as const) {
+        const { json } = await set({ max_attempts: 9, ...bad });
+        expect(json).toMatchObject({ error: "invalid_parameter", parameter });
+        expect(json.message).toMatch(/from \d+ to \d+/);
+      }
+      expect(await show(topic)).toMatchObject({ ...limits, max_attempts: 5 });
+
+      await client().produce(topic, "a", "b", "c");
+      const { messages } = (await lease(topic, { limit: 3 })).json;
+      expect(messages).toMatchObject([{ timeout_ms: 5000 }, { timeout_ms: 5000 }]);
+      await set({ timeout_ms: null, rate: null });
+      const [third] = (await lease(topic)).json.messages;
+      expect([third.value, third.timeout_ms]).toEqual(["c", undefined]);
+    });
+
+    test("are paused as a whole or by key, and discard jobs", async () => {
+      const topic = await queue({ order: "key" });
+      const steer = async (verb: string, body: object = {}) =>
+        (await client().post(`/broker/groups/${topic}/g/${verb}`, body)).json;
+      for (const key of ["a", "b", "b", "c"])
+        await client().post(`/broker/topics/${topic}/produce?key=${key}`, "job");
+      await steer("pause");
+      const paused = { paused: true, paused_keys: [{ key: "a" }] };
+      expect(await steer("pause", { key: "a" })).toEqual({ ok: true, ...paused });
+      expect(await show(topic)).toMatchObject(paused);
+      expect((await lease(topic)).json.count).toBe(0);
+
+      expect(await steer("discard", { key: "b" })).toMatchObject({ discarded: 2, more: false });
+      expect(await steer("discard")).toMatchObject({ error: "missing_fields" });
+      expect(await steer("discard", { offset: 3 })).toMatchObject({ error: "invalid_parameter" });
+      await steer("resume");
+
+      expect((await lease(topic, { limit: 9 })).json.messages).toMatchObject([{ key: "c" }]);
+      await steer("resume", { key: "a" });
+      expect((await lease(topic, { wait_ms: 20_000 })).json.messages).toMatchObject([{ key: "a" }]);
+      const metric = `ayder_queue_discarded_total{topic="${topic}",group="g"} 2`;
+      expect((await client().get("/metrics")).text).toContain(metric);
+    });
+
     test("settle the last message and hand out the next one in one request", async () => {
       const topic = await queue();
       await client().produce(topic, "a", "b");

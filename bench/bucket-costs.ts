@@ -1,7 +1,7 @@
 // Counts the requests of one node to its bucket, on a simulated clock, disk and bucket. The node runs its real code with the
 // default intervals. For 10 MB/s, the traffic and all sizes are divided by `SCALE`, so the counts in an hour stay the same.
 // Records are random bytes, which do not compress, and go to all topics in turn.
-// Usage: bun bench/bucket-costs.ts
+// Usage: bun bench/bucket-costs.ts [rows, counted from 1]
 
 import { randomBytes } from "node:crypto";
 import { BUCKET_TUNING } from "../src/bucket/mod.ts";
@@ -90,4 +90,6 @@ const cases: Case[] = [
   { name: "10 MB/s, one topic", ...busy, topics: 1 },
   { name: "10 MB/s, 1,000 topics", ...busy, topics: 1000 },
 ];
-printTable(["an hour of", "PUT", "LIST", "GET", "packs", "$ a month"], cases.map(measure));
+const rows = Bun.argv.slice(2).map(Number);
+const chosen = cases.filter((_, at) => rows.length === 0 || rows.includes(at + 1));
+printTable(["an hour of", "PUT", "LIST", "GET", "packs", "$ a month"], chosen.map(measure));

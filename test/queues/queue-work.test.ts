@@ -69,6 +69,31 @@ test("a command that outlasts its lease is done once, also with 1000 idle jobs",
   expect(await queue.status()).toMatchObject(SETTLED);
 });
 
+test("the command line limits and pauses a queue, and discards its jobs", async () => {
+  await using queue = await single({ order: "key" });
+  const run = async (action: string, ...flags: string[]) =>
+    (await runCommand(["queue", action, "t", "w", "--url", queue.url, ...flags])).output.trim();
+  for (const key of "aab") await queue.ayder.produce("t", "job", { key, partition: 0 });
+
+  await run("create", "--time-limit", "2m", "--rate", "20/s");
+  expect(await queue.status()).toMatchObject({
+    timeout_ms: 120_000,
+    rate: { max: 20, per_ms: 1000 },
+  });
+  await run("create", "--rate", "none");
+  expect(await queue.status()).toMatchObject({ timeout_ms: 120_000, rate: null });
+  expect(await run("create", "--rate", "20")).toContain("--rate 20: must be a rate like 20/1s");
+  expect(await run("pause", "--key", "b")).toBe("Paused: 1 key");
+  expect(await run("pause")).toBe("Paused: queue, 1 key");
+  expect(await run("show")).toEndWith("queue, 1 key");
+  expect(await run("discard")).toContain("--key or --job is missing");
+  expect(await run("discard", "--key", "a")).toBe("2 jobs discarded");
+  expect(await run("discard", "--job", "0:2", "--dead")).toBe("0 jobs discarded");
+  expect(await run("discard", "--job", "0:2")).toBe("1 jobs discarded");
+  expect(await run("resume")).toBe("Paused: 1 key");
+  expect(await queue.status()).toMatchObject(SETTLED);
+});
+
 test("a worker extends a lease whatever its wall clock says", async () => {
   await using queue = await single({ lease_ms: LEASE_MS });
   await queue.ayder.produce("t", "x");

@@ -1,4 +1,4 @@
-// `ayder queue`: creates and shows work queues, sends dead letters back, and runs a command for each message.
+// `ayder queue`: creates, shows and steers work queues, sends dead letters back, and runs a command for each message.
 
 import { durationMs } from "../../lib/duration.ts";
 import { FatalError } from "../../lib/fatal.ts";
@@ -24,6 +24,9 @@ export function queue(given: Given<"queue">): Plan {
   const what = `the queue ${group} of ${topic}`;
   if (action === "create") return create(given, { act: `create ${what}`, path });
   if (action === "show") return show({ act: `show ${what}`, path });
+  const steering = { act: `${action} ${what}`, method: "POST", path: `${path}/${action}` } as const;
+  if (action === "pause" || action === "resume") return pause(given, steering);
+  if (action === "discard") return discard(given, steering);
   if (command.length === 0) throw new FatalError("invalid_arguments", "<command> is missing");
   const { jobs, "until-empty": endsWhenEmpty } = given.values;
   const body = { topic, group, limit: 1, wait_ms: endsWhenEmpty ? 0 : 20_000 };
@@ -33,16 +36,38 @@ export function queue(given: Given<"queue">): Plan {
   };
 }
 
+function timeOf(flag: string, text: string): number {
+  const ms = durationMs(text);
+  if (ms !== undefined) return ms;
+  throw new FatalError("invalid_arguments", `${flag} ${text}: must be a time like 30s`);
+}
+
+function rateOf(text: string): { max: number; per_ms: number } {
+  const [, max, count, unit] = /^(\d+)\/(\d*)(.+)$/.exec(text) ?? [];
+  const perMs = durationMs(`${count || 1}${unit}`);
+  if (max !== undefined && perMs !== undefined) return { max: Number(max), per_ms: perMs };
+  throw new FatalError("invalid_arguments", `--rate ${text}: must be a rate like 20/1s, or none`);
+}
+
+function placeOf(flag: string, text: string | undefined): { partition?: number; offset?: number } {
+  if (text === undefined) return {};
+  const [, partition, offset] = /^(\d+):(\d+)$/.exec(text) ?? [];
+  if (offset !== undefined) return { partition: Number(partition), offset: Number(offset) };
+  throw new FatalError("invalid_arguments", `${flag} ${text}: must be PARTITION:OFFSET`);
+}
+
 function create(
   { values }: Given<"queue">,
   request: { readonly act: string; readonly path: string },
 ): Plan {
-  const leaseMs = values.lease === undefined ? undefined : durationMs(values.lease);
-  if (values.lease !== undefined && leaseMs === undefined)
-    throw new FatalError("invalid_arguments", `--lease ${values.lease}: must be a time like 30s`);
+  const { lease, "time-limit": limit, rate } = values;
   const body = {
     mode: "queue",
-    ...(leaseMs !== undefined && { lease_ms: leaseMs }),
+    ...(lease !== undefined && { lease_ms: timeOf("--lease", lease) }),
+    ...(limit !== undefined && {
+      timeout_ms: limit === "none" ? null : timeOf("--time-limit", limit),
+    }),
+    ...(rate !== undefined && { rate: rate === "none" ? null : rateOf(rate) }),
     ...(values.attempts !== undefined && { max_attempts: values.attempts }),
     ...(values["dead-letter"] !== undefined && { dead_letter: values["dead-letter"] }),
     ...(values["by-key"] && { order: "key" }),
@@ -65,7 +90,16 @@ const show = (request: Plan["request"]): Plan => ({
 
 /** Prints the message counts of a work queue. */
 export function printQueue(session: Session, reply: Fields): void {
-  const head = ["READY", "LEASED", "DELAYED", "DEAD", "WORKERS WAITING", "TROUBLE", "LOST"];
+  const head = [
+    "READY",
+    "LEASED",
+    "DELAYED",
+    "DEAD",
+    "WORKERS WAITING",
+    "TROUBLE",
+    "LOST",
+    "PAUSED",
+  ];
   printRows(session, [reply], head, (row) => [
     Number(row["ready"]),
     Number(row["leased"]),
@@ -74,15 +108,62 @@ export function printQueue(session: Session, reply: Fields): void {
     Number(row["waiting_workers"]),
     String(row["trouble"] ?? "-"),
     Number(row["lost"] ?? 0),
+    pausedOf(row),
   ]);
 }
 
+function pausedOf(reply: Fields): string {
+  const { length } = (reply["paused_keys"] ?? []) as unknown[];
+  const keys = length === 1 ? "1 key" : `${length} keys`;
+  return [reply["paused"] === true ? "queue" : [], length > 0 ? keys : []].flat().join(", ") || "-";
+}
+
+function pause({ values: { key, job, dead } }: Given<"queue">, steering: Plan["request"]): Plan {
+  if (job !== undefined || dead)
+    throw new FatalError("invalid_arguments", "--job and --dead are only for discard");
+  const request = { ...steering, body: { key } };
+  return {
+    request,
+    run: async (session) => {
+      const reply = await sendForJson(session, request);
+      printOutcome(session, reply, `Paused: ${pausedOf(reply).replace("-", "nothing")}`);
+    },
+  };
+}
+
+function discard({ values: { key, job, dead } }: Given<"queue">, steering: Plan["request"]): Plan {
+  if ((key ?? job) === undefined)
+    throw new FatalError("invalid_arguments", "--key or --job is missing");
+  const body = { state: dead ? "dead" : "waiting", key, ...placeOf("--job", job), limit: 10_000 };
+  const request = { ...steering, body };
+  return {
+    request,
+    run: async (session) => {
+      const replies = await untilNoMore(session, request);
+      const sum = {
+        ok: true,
+        discarded: sumOf(replies, "discarded"),
+        leased: sumOf(replies.slice(-1), "leased"),
+      };
+      const leased = sum.leased > 0 ? `, ${sum.leased} left with their workers` : "";
+      printOutcome(session, sum, `${sum.discarded} jobs discarded${leased}`);
+    },
+  };
+}
+
+async function untilNoMore(session: Session, request: Plan["request"]): Promise<Fields[]> {
+  const replies: Fields[] = [];
+  do replies.push(await sendForJson(session, request));
+  while (replies.at(-1)?.["more"] === true);
+  return replies;
+}
+
+const sumOf = (replies: readonly Fields[], name: string): number =>
+  replies.reduce((sum, reply) => sum + Number(reply[name] ?? 0), 0);
+
 function redrive({ words: [, topic, group], values }: Given<"queue">): Plan {
   const { origin, key, letter } = values;
-  const [, partition, offset] = /^(\d+):(\d+)$/.exec(letter ?? "") ?? [];
-  if (letter !== undefined && offset === undefined)
-    throw new FatalError("invalid_arguments", `--letter ${letter}: must be PARTITION:OFFSET`);
-  const place = offset !== undefined && { partition: Number(partition), offset: Number(offset) };
+  const place = placeOf("--letter", letter);
   const request = {
     act: `send the messages of ${topic} back`,
     method: "POST",
@@ -92,13 +173,9 @@ function redrive({ words: [, topic, group], values }: Given<"queue">): Plan {
   return {
     request,
     run: async (session) => {
-      const sum = { ok: true, redriven: 0, copied: 0, skipped: 0 };
-      for (let hasMore = true; hasMore; ) {
-        const reply = await sendForJson(session, request);
-        for (const name of ["redriven", "copied", "skipped"] as const)
-          sum[name] += Number(reply[name] ?? 0);
-        hasMore = reply["more"] === true;
-      }
+      const replies = await untilNoMore(session, request);
+      const [redriven, copied] = [sumOf(replies, "redriven"), sumOf(replies, "copied")];
+      const sum = { ok: true, redriven, copied, skipped: sumOf(replies, "skipped") };
       const skipped = sum.skipped > 0 ? `, ${sum.skipped} skipped` : "";
       printOutcome(session, sum, `${sum.redriven} messages sent back${skipped}`);
     },

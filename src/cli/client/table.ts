@@ -231,14 +231,14 @@ export const CLIENT_COMMANDS = {
     examples: ["ayder claim --curl"],
   },
   queue: {
-    summary: "Create and show work queues, and run a command for each message.",
+    summary: "Create, show and steer work queues, and run a command for each message.",
     details:
-      "work runs the command once per message, with the value on standard input and the key, partition, offset and attempt in AYDER_KEY, AYDER_PARTITION, AYDER_OFFSET and AYDER_ATTEMPT. AYDER_KEY_B64 has the key as base64; a key that is not UTF-8 or contains NUL is only there. If the command succeeds, the message is done; otherwise the queue repeats it. A command that cannot start stops the worker, and costs no attempt. Ctrl-C or SIGTERM lets the running commands finish; a second one ends them and gives their messages back. redrive gives the jobs of a dead-letter topic back to their queues; with a group, only those that died in a queue of that name.",
+      "work runs the command once per message, with the value on standard input and the key, partition, offset and attempt in AYDER_KEY, AYDER_PARTITION, AYDER_OFFSET and AYDER_ATTEMPT. AYDER_KEY_B64 has the key as base64; a key that is not UTF-8 or contains NUL is only there. If the command succeeds, the message is done; otherwise the queue repeats it. A command that cannot start stops the worker, and costs no attempt. Ctrl-C or SIGTERM lets the running commands finish; a second one ends them and gives their messages back. redrive gives the jobs of a dead-letter topic back to their queues; with a group, only those that died in a queue of that name. pause and resume stop and continue the handing out, of the queue or of one --key. discard drops the waiting jobs with a --key, or one --job, for good.",
     arguments: [
       {
         name: "action",
         summary: "What to do.",
-        choices: ["create", "show", "work", "redrive"],
+        choices: ["create", "show", "work", "redrive", "pause", "resume", "discard"],
       },
       TOPIC,
       { name: "group", summary: "The group that is the queue.", isOptional: true },
@@ -252,7 +252,15 @@ export const CLIENT_COMMANDS = {
     options: {
       retain: { summary: "For create: retention keeps the jobs that are not settled." },
       origin: { summary: "For redrive: only jobs that came from this topic.", value: "TOPIC" },
-      key: { summary: "For redrive: only jobs with this key.", value: "KEY" },
+      key: {
+        summary: "For redrive, pause, resume and discard: only jobs with this key.",
+        value: "KEY",
+      },
+      job: {
+        summary: "For discard: only the job at this place of the topic.",
+        value: "PARTITION:OFFSET",
+      },
+      dead: { summary: "For discard: dead jobs instead of waiting ones." },
       letter: {
         summary: "For redrive: only the letter at this place of the dead-letter topic.",
         value: "PARTITION:OFFSET",
@@ -260,6 +268,14 @@ export const CLIENT_COMMANDS = {
       lease: {
         summary: "For create: the time that a worker has for a message, like 30s.",
         value: "TIME",
+      },
+      "time-limit": {
+        summary: "For create: an attempt ends after this time, like 5m. none removes the limit.",
+        value: "TIME",
+      },
+      rate: {
+        summary: "For create: at most N messages in this time, like 20/1s. none removes the limit.",
+        value: "N/TIME",
       },
       attempts: {
         summary: "For create: how often a message is tried.",
@@ -283,6 +299,10 @@ export const CLIENT_COMMANDS = {
     examples: [
       "ayder queue create clicks mailer --lease 1m --dead-letter clicks.dead",
       "ayder queue work clicks mailer --until-empty -- wc -c",
+      "ayder queue create clicks mailer --time-limit 5m --rate 20/1s",
+      "ayder queue pause clicks mailer",
+      "ayder queue discard clicks mailer --key spam",
+      "ayder queue resume clicks mailer",
       "ayder queue show clicks mailer",
     ],
   },

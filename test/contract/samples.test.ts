@@ -29,6 +29,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/concepts/clients.md", "", "test/contract/clients-page.test.ts runs the programs"],
   ["docs/concepts/queues.md", "async function call", "test/contract/queue-workers.test.ts runs it"],
   ["docs/concepts/queues.md", "import requests", "test/contract/queue-workers.test.ts runs it"],
+  ["docs/concepts/queues.md", "CREATE TABLE outbox", "test/queues/outbox.test.ts runs it"],
   ["docs/concepts/queues.md", "package main", "test/contract/queue-workers.test.ts runs it"],
   [
     "docs/reference/http.md",

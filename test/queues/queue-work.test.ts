@@ -83,14 +83,14 @@ test("the command line limits and pauses a queue, and discards its jobs", async 
   await run("create", "--rate", "none");
   expect(await queue.status()).toMatchObject({ timeout_ms: 120_000, rate: null });
   expect(await run("create", "--rate", "20")).toContain("--rate 20: must be a rate like 20/1s");
-  expect(await run("pause", "--key", "b")).toBe("Paused: 1 key");
-  expect(await run("pause")).toBe("Paused: queue, 1 key");
-  expect(await run("show")).toEndWith("queue, 1 key");
   expect(await run("discard")).toContain("--key or --job is missing");
-  expect(await run("discard", "--key", "a")).toBe("2 jobs discarded");
-  expect(await run("discard", "--job", "0:2", "--dead")).toBe("0 jobs discarded");
-  expect(await run("discard", "--job", "0:2")).toBe("1 jobs discarded");
-  expect(await run("resume")).toBe("Paused: 1 key");
+  const reply = async (...words: Parameters<typeof run>) => JSON.parse(await run(...words));
+  await run("pause", "--key", "b");
+  expect(await reply("pause")).toEqual({ ok: true, paused: true, paused_keys: [{ key: "b" }] });
+  expect(await reply("discard", "--key", "a")).toEqual({ ok: true, discarded: 2, leased: 0 });
+  expect(await reply("discard", "--job", "0:2", "--dead")).toMatchObject({ discarded: 0 });
+  expect(await reply("discard", "--job", "0:2")).toMatchObject({ discarded: 1 });
+  expect(await reply("resume")).toMatchObject({ paused: false, paused_keys: [{ key: "b" }] });
   expect(await queue.status()).toMatchObject(SETTLED);
 });
 

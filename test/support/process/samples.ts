@@ -61,7 +61,7 @@ const STOP_MS_MAX = 10_000;
 
 /** Returns the code blocks of a documentation page, in their order. */
 export const blocksOf = (page: string): Block[] =>
-  [...page.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([block, kind = "", body = ""]) => ({
+  [...page.matchAll(/^```(\w*).*\n([\s\S]*?)^```$/gm)].map(([block, kind = "", body = ""]) => ({
     kind,
     body,
     isOutput: page.includes(`\n\`\`\`\n\n${block}`),

@@ -119,6 +119,10 @@ describe("simulations of several nodes", () => {
     expect(runClusterSeed(seed, { isPlain: true, hasBucket: true }).failure).toBeUndefined();
   });
 
+  test("do not contest the folder of a new cluster whose first leader dies early", () => {
+    expect(runClusterSeed(89, { hasBucket: true, hasSteering: false }).failure).toBeUndefined();
+  });
+
   test("commit and abort transactions of Kafka, also across leaders and beside late requests", () => {
     const reached = { committed: 0, aborted: 0, carried: 0, late: 0 };
     for (let seed = 1; seed <= BUG_SEEDS_MAX && Object.values(reached).includes(0); seed++) {

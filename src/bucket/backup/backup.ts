@@ -21,7 +21,12 @@ export class Backup {
   readonly #parts: BucketParts;
   readonly #progress: Progress;
   #leading:
-    | { readonly lead: Loops; readonly shipper: Shipper; readonly checkpoints: Checkpoints }
+    | {
+        readonly lead: Loops;
+        readonly shipper: Shipper;
+        readonly checkpoints: Checkpoints;
+        readonly hasClaim: boolean;
+      }
     | undefined;
   /** Set while an operator's claim is carried out. */
   #claiming: Loops | undefined;
@@ -56,7 +61,9 @@ export class Backup {
 
   tick(): void {
     const { replica, status } = this.#parts;
-    if (this.#leading?.lead.isOver) this.#endLead();
+    // A leader needs a claim as soon as the feature level allows one, or its successor may not know its objects.
+    if (this.#leading?.lead.isOver || this.#leading?.hasClaim === !hasClaims(replica))
+      this.#endLead();
     if (this.#leading === undefined) this.#progress.follow();
     if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
       this.#lead();
@@ -114,7 +121,7 @@ export class Backup {
     const guard = new Guard(lead);
     const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
     const checkpoints = new Checkpoints(lead, guard, shipper);
-    this.#leading = { lead, shipper, checkpoints };
+    this.#leading = { lead, shipper, checkpoints, hasClaim: hasClaims(this.#parts.replica) };
     lead.run(async () => {
       const found = await lead.persist("upload", () => guard.first());
       lead.check();

@@ -128,7 +128,7 @@ export class Guard {
     }
     const signs = await this.#lookAtSigns();
     const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
-    // The folder was emptied, or the feature level has risen, so the backup must begin again.
+    // The folder was emptied, or has lost the claim, so the backup must begin again.
     if (!signs.hasMarker || (hasClaims(lead.parts.replica) && bound !== Infinity)) lead.end();
     const verdict = newest && (await this.#compare(newest.last, newest.checksum));
     if (verdict === "differs") await this.#diverge(bound === undefined);

@@ -71,8 +71,6 @@ class Watch {
     const { cluster, store } = this.#site;
     this.#cluster = cluster;
     this.#topics = [cluster.topic("orders"), this.#site.table("table")];
-    // Without a claim, a gap would leave the owner of the folder unclear.
-    cluster.until(() => this.#site.keys("/claim-").length > 0);
     store.faults = { latencyMsMax: 3, failing: this.#pick([0, 0, 0.02]), lateMsMax: 300 };
     store.rules = { hidesAbsence: this.#prng.chance(0.5) };
   }

@@ -1,10 +1,15 @@
-// Builds the client library: one JavaScript module with type declarations. The folder is a package of its own, `ayder-client`,
-// and also the export `ayder/client` of the npm package.
+// Builds the client library with its type declarations. The folder is a package of its own, `ayder-client`, and also the
+// export `ayder/client` of the npm package.
+//
+//   client.js    the library as one ES module, for browsers and bundlers
+//   client.cjs   the library as CommonJS
+//   node.js      what `import` loads on Node and Bun: the classes of client.cjs, so that `instanceof` holds across both forms
 
 import { copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { $ } from "bun";
 import packageFile from "../package.json" with { type: "json" };
+import { buildBothForms } from "./both-forms.ts";
 
 const ROOT = join(import.meta.dir, "..");
 
@@ -19,20 +24,34 @@ The client library of Ayder, for Node 20, Bun and browsers. It has no dependenci
 Every node serves the manual at \`/docs/concepts/client\`.
 `;
 
+/** The declarations of both forms. The reference supplies `Error.cause` to projects whose `lib` is older than ES2022. */
+const DECLARATIONS = `/// <reference lib="es2022.error" />
+export * from "./types/client/mod.js";
+`;
+
 /** Replaces the folder `out` by the package. */
 export async function buildClient(out: string): Promise<void> {
   await rm(out, { recursive: true, force: true });
   const entrypoints = [join(ROOT, "src/client/mod.ts")];
   await Bun.build({ entrypoints, target: "browser", outdir: out, naming: "client.js" });
+  await buildBothForms({ entrypoints, target: "browser" }, out, "client.cjs", "node.js");
   const config = join(import.meta.dir, "tsconfig.client.json");
   await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${join(out, "types")}`;
+  // An ES module can import the declarations of CommonJS, but not the other way round.
+  await Bun.write(join(out, "types/package.json"), '{ "type": "commonjs" }\n');
+  for (const file of ["client.d.ts", "client.d.cts", "node.d.ts"])
+    await Bun.write(join(out, file), DECLARATIONS);
   const manifest = {
     name: "ayder-client",
     version: packageFile.version,
     description: "The client library of Ayder, for Node, Bun and browsers",
     license: packageFile.license,
     type: "module",
-    exports: { types: "./types/client/mod.d.ts", default: "./client.js" },
+    // For tools that do not read `exports`.
+    main: "./client.cjs",
+    module: "./client.js",
+    types: "./client.d.cts",
+    exports: { require: "./client.cjs", node: "./node.js", default: "./client.js" },
     sideEffects: false,
     engines: { node: ">=20" },
   };

@@ -1,5 +1,5 @@
 // Builds the files of the npm package in `dist/npm`: the bundled program, its workers and the `ayder` command.
-// The client library goes into `dist/client`.
+// The client library goes into `dist/client`, and `ayder/testing` into `dist/testing`.
 // npm runs this as the script `prepare`: for `npm pack`, and when it installs from a git URL.
 //
 // `src/io/load-liburing.ts` finds the package's `dist/liburing-*.so` two folders above the bundle, as it does from source.
@@ -8,9 +8,9 @@ import { chmod, copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { bundleOptions } from "../build.ts";
 import { buildClient } from "./client.ts";
+import { buildTesting } from "./testing.ts";
 
 const ROOT = join(import.meta.dir, "..");
-const OUT = join(ROOT, "dist/npm");
 
 /** Points the modules that start a worker at its bundle. Only a compiled executable finds `x.js` under the name `x.ts`. */
 function renameWorkers(build: Bun.PluginBuilder): void {
@@ -23,13 +23,20 @@ function renameWorkers(build: Bun.PluginBuilder): void {
   );
 }
 
-await rm(OUT, { recursive: true, force: true });
-await Bun.build({
-  ...(await bundleOptions(join(ROOT, "src/main.ts"), "npm")),
-  target: "bun",
-  outdir: OUT,
-  plugins: [{ name: "rename-workers", setup: renameWorkers }],
-});
-await copyFile(join(import.meta.dir, "launcher.sh"), join(OUT, "ayder"));
-await chmod(join(OUT, "ayder"), 0o755);
-await buildClient(join(ROOT, "dist/client"));
+/** Replaces the folders of the package in `dist`. */
+export async function buildPackage(dist: string): Promise<void> {
+  const out = join(dist, "npm");
+  await rm(out, { recursive: true, force: true });
+  await Bun.build({
+    ...(await bundleOptions(join(ROOT, "src/main.ts"), "npm")),
+    target: "bun",
+    outdir: out,
+    plugins: [{ name: "rename-workers", setup: renameWorkers }],
+  });
+  await copyFile(join(import.meta.dir, "launcher.sh"), join(out, "ayder"));
+  await chmod(join(out, "ayder"), 0o755);
+  await buildClient(join(dist, "client"));
+  await buildTesting(join(dist, "testing"));
+}
+
+if (import.meta.main) await buildPackage(join(ROOT, "dist"));

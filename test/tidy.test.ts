@@ -161,7 +161,9 @@ describe("services", () => {
       if (
         /process\.env|Bun\.env/.test(code) &&
         !file.startsWith("config/") &&
-        file !== "program/surroundings.ts"
+        file !== "program/surroundings.ts" &&
+        // It runs in the user's process, and passes PATH on.
+        file !== "testing/kept-node.ts"
       ) {
         wrong.push(`${file}: environment`);
       }

@@ -14,6 +14,7 @@ import performanceText from "../../docs/concepts/performance.md" with { type: "t
 import queuesText from "../../docs/concepts/queues.md" with { type: "text" };
 import sqlText from "../../docs/concepts/sql.md" with { type: "text" };
 import streamsText from "../../docs/concepts/streams.md" with { type: "text" };
+import testingText from "../../docs/concepts/testing.md" with { type: "text" };
 import topicsText from "../../docs/concepts/topics.md" with { type: "text" };
 import transactionsText from "../../docs/concepts/transactions.md" with { type: "text" };
 import howToText from "../../docs/how-to.md" with { type: "text" };
@@ -56,6 +57,12 @@ export const MANUAL: readonly Page[] = [
     title: "The client library",
     file: "docs/concepts/client.md",
     markdown: clientText,
+  },
+  {
+    path: "concepts/testing",
+    title: "Testing an application",
+    file: "docs/concepts/testing.md",
+    markdown: testingText,
   },
   {
     path: "concepts/clients",

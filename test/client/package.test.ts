@@ -70,6 +70,51 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
     expect(await run("page.js", node.url)).toMatch(output);
   });
 
+  test.each(["ayder-client", "ayder/client"])(
+    "%s gives `require` and `import` the same classes, and browsers an ES module with the same names",
+    async (name) => {
+      await Bun.write(
+        join(app, "both.cjs"),
+        `const assert = require("node:assert");
+        const file = require.resolve("${name}");
+        assert.match(file, /\\.cjs$/);
+        Promise.all([import("${name}"), import(file.replace(/cjs$/, "js"))]).then(([imported, plain]) => {
+          assert.deepStrictEqual({ ...imported }, { ...require("${name}") });
+          assert.deepStrictEqual(Object.keys(imported), Object.keys(plain));
+          console.log(new imported.AyderError("unreachable", "") instanceof require("${name}").AyderError);
+        });`,
+      );
+
+      expect(await run("both.cjs", "")).toBe("true\n");
+    },
+  );
+
+  test.each([
+    // This implies the resolution `node10`, which TypeScript 7 lacks.
+    ["commonjs", "typescript5/bin/tsc"],
+    ["node16", ".bin/tsc"],
+  ])(
+    "the declarations of ayder-client resolve in CommonJS with module %s and lib ES2020",
+    async (module, tsc) => {
+      await Bun.write(join(app, "old.cts"), 'export { Ayder, AyderError } from "ayder-client";');
+      const flags = [
+        "--noEmit",
+        "--strict",
+        "--skipDefaultLibCheck",
+        "--target",
+        "es2020",
+        "--module",
+        module,
+      ];
+      const checked = await $`${join(ROOT, "node_modules", tsc)} ${flags} old.cts`
+        .cwd(app)
+        .nothrow()
+        .quiet();
+
+      expect([checked.exitCode, `${checked.stdout}`]).toEqual([0, ""]);
+    },
+  );
+
   test("the declarations type a program under both names", async () => {
     await Bun.write(
       join(app, "typed.ts"),

@@ -22,6 +22,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["README.md", "npm test", "it runs all tests"],
   ["README.md", "import { Ayder }", "test/client/package.test.ts runs it"],
   ["docs/concepts/client.md", "", "test/client/package.test.ts runs the program"],
+  ["docs/concepts/testing.md", "", "test/packaging/testing.test.ts runs the tests"],
   ["docs/concepts/engines.md", "", "the tests in test/kafka/java run the blocks"],
   ["docs/concepts/moving.md", "", "test/kafka/java/moving.test.ts runs it"],
   ["docs/concepts/kafka.md", "", "test/kafka/clients.test.ts runs the commands"],

@@ -103,6 +103,17 @@ describe.if(hasNpm)("the npm package", () => {
         expect(await run(folder, ["node", "--input-type=module", "-e", program])).toBe("function");
       });
 
+      test(
+        "starts a node for a test",
+        async () => {
+          const program = `const node = await (await import("ayder/testing")).startNode();
+            console.log((await node.client.produce("orders", 1)).offset);
+            await node.stop();`;
+          expect(await run(folder, ["node", "--input-type=module", "-e", program])).toBe("0");
+        },
+        USE_MS,
+      );
+
       test("reports its version, and passes on exit statuses", async () => {
         expect(await run(folder, [ayder, "version"])).toBe(packageFile.version);
         await run(folder, [ayder, "no-such-command"], EXIT_CODES.invalid_arguments);

@@ -53,6 +53,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A work queue cannot go on: reason says why"
+      - alert: AyderQueueStuck
+        expr: ayder_queue_stuck_seconds > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A job does not move: its worker hangs, it keeps failing, or no worker takes it. The console names the job"
       - alert: AyderQueuePilesUp
         expr: ayder_queue_messages{state="ready"} > 100000
         for: 15m

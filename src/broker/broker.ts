@@ -28,6 +28,7 @@ import type { GroupMembers, MemberApi } from "./groups/group-members.ts";
 import type { GroupRounds } from "./groups/group-rounds.ts";
 import { groupServicesOf } from "./groups/group-services.ts";
 import type { KafkaGroupApi } from "./groups/kafka-groups.ts";
+import { NewReaders } from "./groups/new-readers.ts";
 import { BrokerNumbers, type KafkaBrokers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
 import { EncodedProducer } from "./kafka/produce-encoded.ts";
@@ -76,12 +77,14 @@ export class Broker {
   readonly backups: Backups;
   readonly groupRounds: GroupRounds;
   readonly groupMembers: MemberApi;
+  readonly newReaders: NewReaders;
   readonly kafkaGroups: KafkaGroupApi;
   readonly kafkaTransactions: KafkaTransactions;
   readonly transactionViews: TransactionViewApi;
   readonly shares: Shares;
   readonly keyShares: KeyShares;
   readonly queues: QueueApi;
+  readonly stalls: Queues["stalls"];
   readonly sequences: Sequences;
   readonly wantedTopics: Pick<WantedTopics, "create" | "told">;
   readonly relay: Pick<Relay, "ask" | "serve">;
@@ -124,6 +127,7 @@ export class Broker {
     const { commits: groupCommits, members } = groups;
     this.groupRounds = groups.rounds;
     this.groupMembers = members;
+    this.newReaders = new NewReaders(replica, tuning);
     this.kafkaGroups = groups.kafka;
     this.#groupChanges = groups.changes;
     this.controls = new Controls(replica, limits);
@@ -133,6 +137,7 @@ export class Broker {
     const common = { replica, groupCommits, members, rules, shares };
     const queues = new Queues({ ...common, controls, read }, tuning);
     this.queues = queues;
+    this.stalls = queues.stalls;
     const keyValues = this.#keyValues;
     this.#transactions = new Transactions({ ...common, keyValues, queues, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);

@@ -45,6 +45,10 @@ export class NodeProbe {
       shown.set(`${topic.id} ${group}`, { topic, group });
       yield* this.#lagOf(topic, group, partition, committedOffset);
     }
+    for (const { topicId, group } of this.#broker.newReaders.all()) {
+      const topic = this.#broker.replica.state.byId(topicId);
+      if (topic !== undefined) shown.set(`${topicId} ${group}`, { topic, group });
+    }
     // Partitions without a commit come last, so that the limit of series never hides a whole group for them.
     for (const { topic, group } of shown.values()) {
       const name = encodeText(group);

@@ -8,6 +8,7 @@ import type { Vitals } from "../model/vitals.ts";
 import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { QueueStatus } from "./queues/queues.ts";
+import type { Stall } from "./queues/stalls.ts";
 
 /** A topic. `written` counts the records that the log ever had of it; undefined for a rocket topic. */
 export interface TopicFinding {
@@ -32,10 +33,12 @@ interface Reader {
 export interface GroupFinding extends Reader {
   readonly kind: "group";
   readonly lag: number;
-  /** Its lag in the partitions in which it has committed. It may not want the others. */
+  /** Its lag in the partitions in which it has committed. It may not want the others, unless its members get all. */
   readonly ownLag: number;
   /** Full hours of the clock that have passed since its last use. */
   readonly idleHours: number;
+  /** Set if it has never committed: the time from its first read to its last. */
+  readonly readMs?: number;
 }
 
 /** A work queue. */
@@ -48,10 +51,18 @@ export interface QueueFinding extends Reader {
   readonly lost: number;
   /** Only the leader has it. */
   readonly status: QueueStatus | undefined;
+  /** Ready jobs that neither a pause nor the rate holds. */
+  readonly free: number;
+  readonly stall: Stall | undefined;
 }
 
 /** One step of a survey. `looks` is its cost: a group in a partition is one look. */
-export type Finding = (TopicFinding | GroupFinding | QueueFinding) & { readonly looks: number };
+export type Finding = (
+  | TopicFinding
+  | GroupFinding
+  | QueueFinding
+  | { readonly kind: "nothing" }
+) & { readonly looks: number };
 
 const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => sum + one, 0);
 
@@ -63,9 +74,10 @@ export class Survey {
     this.broker = broker;
   }
 
-  /** Yields each topic, followed by its groups and queues. The state may change between any two steps. */
+  /** Yields each topic, followed by its groups and queues, and then the groups that have never committed. The state may change between any two steps. */
   *findings(): Generator<Finding, void> {
     const { state } = this.broker.replica;
+    this.broker.stalls.mark();
     for (const topic of state.topics()) {
       const { id: topicId, name, partitions } = topic;
       const isSealed = topic.mode === "sealed";
@@ -77,6 +89,37 @@ export class Survey {
       if (isSealed || this.broker.replica.isLeading) yield* this.#groupsOf(topic);
       for (const queue of state.queues.all(topicId)) yield this.#queueOf(topic, queue);
     }
+    yield* this.#newGroups();
+  }
+
+  *#newGroups(): Generator<Finding, void> {
+    const { groupMembers, newReaders, replica } = this.broker;
+    // Kafka's members read without naming their group.
+    for (const { topicId, group } of groupMembers.groups()) {
+      newReaders.note(topicId, group);
+      yield { kind: "nothing", looks: 2 };
+    }
+    for (const { topicId, group: name, firstMs, lastMs } of newReaders.all()) {
+      const topic = replica.state.byId(topicId);
+      if (topic === undefined || (topic.mode !== "sealed" && !replica.isLeading)) continue;
+      const lag = this.#recordsOf(topic);
+      const figures = { position: 0, lag, ownLag: lag, idleHours: 0, readMs: lastMs - firstMs };
+      yield {
+        kind: "group",
+        topicId,
+        topic: topic.name,
+        name,
+        ...figures,
+        looks: 4 + topic.partitions,
+      };
+    }
+  }
+
+  #recordsOf({ id, partitions }: Topic): number {
+    let count = 0;
+    for (let partition = 0; partition < partitions; partition++)
+      count += this.broker.recordCount(id, partition);
+    return count;
   }
 
   #heldBy(topic: Topic): TopicFinding["heldBy"] {
@@ -93,9 +136,7 @@ export class Survey {
       const [first] = state.groups.slots(topic.id, after);
       if (first === undefined) return;
       after = first.name.slice();
-      let [position, lag, ownLag, hour] = [0, 0, 0, 0];
-      for (let partition = 0; partition < topic.partitions; partition++)
-        lag += this.broker.recordCount(topic.id, partition);
+      let [position, lag, ownLag, hour] = [0, this.#recordsOf(topic), 0, 0];
       for (const slot of state.groups.named(topic.id, after)) {
         const left = this.broker.recordCount(topic.id, slot.partition, slot.committedOffset + 1);
         lag -= this.broker.recordCount(topic.id, slot.partition) - left;
@@ -105,6 +146,8 @@ export class Survey {
       }
       const name = decodeText(after);
       if (name === REDRIVE_GROUP) continue;
+      const [member] = lag > ownLag ? this.broker.groupMembers.list(topic.id, name) : [];
+      if (member !== undefined && member.kafka === undefined) ownLag = lag;
       const idleHours = hour === 0 ? Infinity : hoursBetween(hour, hourOf(time.now()));
       const place = { topicId: topic.id, topic: topic.name, name };
       yield {
@@ -127,17 +170,22 @@ export class Survey {
     const kept = letters === undefined ? 0 : recordTotalOf(letters);
     const dead = queue.total("deadCount");
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
+    const position = 2 * passed - queue.messages.size;
+    const status = shown?.ok ? shown.value.status : undefined;
+    const seen = status && this.broker.stalls.look(queue, topic, status, position);
     return {
       kind: "queue",
       topicId: topic.id,
       topic: topic.name,
       name: queue.group,
-      position: 2 * passed - queue.messages.size,
+      position,
       letters: Math.min(kept, dead - queue.total("redrivenCount")),
       dropped: deadLetter === "" ? dead : 0,
       lost: queue.total("lostCount"),
-      status: shown?.ok ? shown.value.status : undefined,
-      looks: 10 + topic.partitions,
+      status,
+      free: seen?.free ?? 0,
+      stall: seen?.stall,
+      looks: 10 + topic.partitions + (seen?.looks ?? 0),
     };
   }
 
@@ -163,8 +211,9 @@ export class Survey {
     };
   }
 
-  /** Sends this node's report to its peers. */
-  tell(vitals: Vitals): void {
+  /** Sends this node's report to its peers, with the new groups that have read here. */
+  tell(report: Vitals): void {
+    const vitals = { ...report, newReaders: this.broker.newReaders.takeUntold() };
     const { consensus, membership, state } = this.broker.replica;
     // A node of a lower level would log each report as malformed.
     if (state.featureLevel >= FEATURE.vitals)
@@ -176,7 +225,11 @@ export class Survey {
   /** Passes on the reports that have arrived since the last call. */
   hear(take: (vitals: Vitals, nodeId: string) => void): void {
     const { peerVitals } = this.broker.replica;
-    peerVitals.forEach(take);
+    for (const [nodeId, vitals] of peerVitals) {
+      take(vitals, nodeId);
+      for (const [topicId, group] of vitals.newReaders ?? [])
+        this.broker.newReaders.note(topicId, group, false);
+    }
     peerVitals.clear();
   }
 }

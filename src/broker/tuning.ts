@@ -126,6 +126,21 @@ export interface BrokerTuning {
   readonly queueForeseenMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet. */
   readonly queuePostponedMs: number;
+  /** Milliseconds between two notes of the log's index, which tell the age of leases, and the number of notes. */
+  readonly stallMarkMs: number;
+  readonly stallMarksMax: number;
+  /** Number of leases, and of offsets, that one look for a queue's stuck job examines. */
+  readonly stallLooksMax: number;
+  /** Attempts from which a job counts as failing: more than a queue allows by default. */
+  readonly stallAttemptsMin: number;
+  /** Milliseconds after which the key of a job that does not move is read, and the most bytes of it that are kept. */
+  readonly stallNamedMs: number;
+  readonly stallKeyBytesMax: number;
+  /** Milliseconds for which a group without a commit is remembered. Kubernetes restarts a crashing consumer in half of it. */
+  readonly newReaderMs: number;
+  /** The memory for such groups, beyond which no further one is noted, and the part that one report to the peers names. */
+  readonly newReadersBytesMax: number;
+  readonly newReadersToldBytes: number;
   /** Most paused keys of a work queue, and their most characters in base64. They are part of its settings. */
   readonly pausedKeysMax: number;
   readonly pausedKeyCharsMax: number;
@@ -249,6 +264,15 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueForeseenMax: 1_000_000,
   queuePostponedMs: 1000,
+  stallMarkMs: 5000,
+  stallMarksMax: 720,
+  stallLooksMax: 1000,
+  stallAttemptsMin: 6,
+  stallNamedMs: 60_000,
+  stallKeyBytesMax: 100,
+  newReaderMs: 600_000,
+  newReadersBytesMax: 3_000_000,
+  newReadersToldBytes: 50_000,
   pausedKeysMax: 200,
   pausedKeyCharsMax: 16_000,
 

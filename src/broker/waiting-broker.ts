@@ -86,6 +86,7 @@ export const WAITING_BROKER = {
     groups: none,
     size: 0,
   },
+  newReaders: { note: nothing, has: () => false },
   kafkaGroups: {
     find: (name: string, scope: string): FoundGroup => ({ id: name, name, scope, isCovered: true }),
     join: uncoordinated,
@@ -177,8 +178,9 @@ export const WAITING_BROKER = {
 /** The broker methods that the HTTP API may call: only those that the stand-in broker used during startup (`WAITING_BROKER`) implements, too. */
 export type BrokerApi = Pick<
   Broker,
-  Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions" | "backups">
+  Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions" | "backups" | "newReaders">
 > & {
   readonly backups: Pick<Broker["backups"], "claimBucket">;
+  readonly newReaders: Pick<Broker["newReaders"], "note" | "has">;
   readonly kafkaTransactions: KafkaTransactionApi;
 };

@@ -1,10 +1,10 @@
 // The Prometheus series of work queues.
 
-import type { QueueStatus } from "../broker/mod.ts";
+import type { NamedQueueStatus } from "../broker/mod.ts";
 import { counters, gauges, type Sample } from "./series.ts";
 
 /** The counts of one work queue, with its name. */
-export type QueueSample = QueueStatus & { readonly topic: string; readonly group: string };
+export type QueueSample = NamedQueueStatus;
 
 /** The metrics of work queues. @param queues Returns the queues of the current scrape. */
 export const queueMetrics = (queues: () => readonly QueueSample[]) => [
@@ -35,6 +35,9 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   ),
   gauges("ayder_queue_waiting_workers", "Workers that wait for a message.", () =>
     perQueue(queues(), ({ waitingWorkers }) => [{ value: waitingWorkers, labels: {} }]),
+  ),
+  gauges("ayder_queue_stuck_seconds", "Longest time for which a job has not moved.", () =>
+    perQueue(queues(), ({ stalledMs }) => [{ value: Math.floor(stalledMs / 1000), labels: {} }]),
   ),
   gauges("ayder_queue_trouble", "1: a work queue cannot hand out or give up messages.", () =>
     perQueue(queues(), ({ trouble }) =>

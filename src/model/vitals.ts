@@ -58,6 +58,8 @@ export interface Vitals {
   readonly rates: readonly (readonly [topicId: number, writes: number, reads: number])[];
   /** The problems of the node itself. */
   readonly problems: readonly Problem[];
+  /** Groups that have just read at this node, and have never committed. */
+  readonly newReaders?: readonly (readonly [topicId: number, group: string])[];
   /** Only from the leader. */
   readonly cluster?: ClusterView | undefined;
 }
@@ -122,5 +124,6 @@ export const isVitals = shaped<Vitals>({
   readsPerSecond: isAmount,
   rates: listOf((rate) => Array.isArray(rate) && rate.length === 3 && rate.every(isAmount)),
   problems: areProblems,
+  newReaders: optional(listOf((one) => Array.isArray(one) && isAmount(one[0]) && isText(one[1]))),
   cluster: optional(isClusterView),
 }) as (value: unknown) => value is Vitals;

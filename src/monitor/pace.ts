@@ -3,7 +3,7 @@
 /** Records may wait this long without progress. Kafka's clients commit every 5 s. */
 const STILL_MS_MIN = 8000;
 /** The same while members are alive: they may work on a long batch. Kafka's clients allow as much between polls. */
-const STUCK_MS_MIN = 300_000;
+export const STUCK_MS_MIN = 300_000;
 /** A group that has stood still for this long without members counts as abandoned. */
 export const ABANDONED_MS = 3_600_000;
 /** Lag grows if its lowest value has risen in two windows in a row, and is more than the writes of `BEHIND_MS_MIN`. */

@@ -24,6 +24,7 @@ export const KINDS = {
   certificate_expiring: ["warning", "operating/secrets#renew-certificates"],
   consumer_stopped: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
   lag_growing: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
+  queue_stuck: ["warning", "operating/monitoring#stuck-jobs"],
   transaction_open: ["warning", "operating/monitoring#open-transactions"],
   dead_letters: ["warning", "concepts/queues#redrive"],
   queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],

@@ -1,9 +1,17 @@
 // Goes through all topics, groups and queues in rounds, a few at each tick, and keeps their rates, their lag and their problems.
 
-import type { Finding, GroupFinding, QueueFinding, Survey, TopicFinding } from "../broker/mod.ts";
+import type {
+  Finding,
+  GroupFinding,
+  QueueFinding,
+  Stall,
+  Survey,
+  TopicFinding,
+} from "../broker/mod.ts";
+import { decodeText } from "../lib/bytes.ts";
 import type { Problem } from "../model/vitals.ts";
 import type { Traffic } from "../serving/mod.ts";
-import { ABANDONED_MS, Pace } from "./pace.ts";
+import { ABANDONED_MS, Pace, STUCK_MS_MIN } from "./pace.ts";
 import { counted, PROBLEMS_MAX, problem, worstFirst } from "./problems.ts";
 
 const ROUND_MS_MIN = 1000;
@@ -124,7 +132,7 @@ export class Rounds {
   #take(finding: Finding): void {
     if (finding.kind === "topic") this.#topic(finding);
     else if (finding.kind === "group") this.#group(finding);
-    else this.#queue(finding);
+    else if (finding.kind === "queue") this.#queue(finding);
     if (this.#next.problems.length >= 2 * PROBLEMS_MAX) this.#cutProblems();
   }
 
@@ -161,7 +169,7 @@ export class Rounds {
   }
 
   #group(group: GroupFinding): void {
-    const { topicId, topic, name, lag, ownLag, idleHours } = group;
+    const { topicId, topic, name, lag, ownLag, idleHours, readMs } = group;
     this.#next.lag += lag;
     if (idleHours > IDLE_HOURS_MAX) return;
     const key = `${topicId} ${name}`;
@@ -170,12 +178,17 @@ export class Rounds {
     const { pace } = known ?? { pace: new Pace(idleHours > 1) };
     this.#groups.set(key, { pace, round: this.#round });
     const { groupMembers } = this.#survey.broker;
-    const hasMembers = (): boolean => groupMembers.list(topicId, name).length > 0;
+    const hasMembers = (): boolean =>
+      readMs !== undefined || groupMembers.list(topicId, name).length > 0;
     const verdict = this.#judge(pace, group, ownLag, hasMembers);
-    if (verdict === undefined) return;
+    // Somebody who only looks at a topic under a new name is no consumer.
+    if (verdict === undefined || (readMs ?? Infinity) < STUCK_MS_MIN) return;
     const what = {
       stopped: "has stopped",
-      stuck: "has members, but commits nothing",
+      stuck:
+        readMs === undefined
+          ? "has members, but commits nothing"
+          : "reads, but has never committed",
       growing: "falls further behind",
     }[verdict];
     const message = `Group ${shortened(name)} ${what}: ${counted(lag, "record waits", "records wait")} in ${topic}.`;
@@ -184,7 +197,7 @@ export class Rounds {
   }
 
   #queue(queue: QueueFinding): void {
-    const { topicId, topic, name, letters, status } = queue;
+    const { topicId, topic, name, letters, status, free, stall } = queue;
     const key = `${topicId} ${name}`;
     const from = this.#round === 1 ? queue : { lost: 0, dropped: 0 };
     const known = this.#queues.get(key) ?? {
@@ -209,9 +222,11 @@ export class Rounds {
     if (status === undefined) return;
     const { ready, leased, waitingWorkers, trouble } = status;
     this.#next.readyJobs += ready;
-    const verdict = this.#judge(known.pace, queue, ready, () => leased + waitingWorkers > 0);
-    const waiting = counted(ready, "job waits", "jobs wait");
+    const verdict = this.#judge(known.pace, queue, free, () => leased + waitingWorkers > 0);
+    const waiting = counted(free, "job waits", "jobs wait");
     if (trouble !== undefined) say("queue_blocked", `is blocked: ${TROUBLES[trouble]}`);
+    else if (stall !== undefined && stall.ms >= STUCK_MS_MIN)
+      say("queue_stuck", `is stuck: ${stallInWords(stall)}`);
     else if (verdict === "stopped") say("consumer_stopped", `has no worker: ${waiting}`);
     else if (verdict === "growing") say("lag_growing", `falls further behind: ${waiting}`);
   }
@@ -225,6 +240,19 @@ export class Rounds {
     const writesPerSecond = this.topics.get(topicId)?.writes ?? 0;
     return pace.judge({ nowMs: this.#servedMs, position, lag, writesPerSecond, hasMembers });
   }
+}
+
+function stallInWords({ cause, ms, job }: Stall): string {
+  const time = counted(Math.floor(ms / 60_000), "minute");
+  const key = job?.key === undefined ? "" : `key ${JSON.stringify(decodeText(job.key))}, `;
+  const name = job
+    ? `job ${job.partition}:${job.offset} (${key}${counted(job.attempts, "attempt")})`
+    : "a ready job";
+  return {
+    kept: `a worker has kept ${name} for ${time}`,
+    failing: `${name} has been failing for ${time}`,
+    untaken: `no worker has taken ${name} for ${time}`,
+  }[cause];
 }
 
 /** Moves a rate per second towards `count` records in `elapsedMs`. */

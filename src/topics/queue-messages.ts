@@ -60,6 +60,18 @@ export class QueueMessages {
     return keyHash !== 0 && this.#table.lastOfKey(this.#queueId, partition, keyHash) >= 0;
   }
 
+  /** The message of a key that is leased, or is the next to be. */
+  firstOfKey(partition: number, keyHash: number): HeldMessage | undefined {
+    const last = this.#table.lastOfKey(this.#queueId, partition, keyHash);
+    return last < 0 ? undefined : this.#table.read(this.#table.nextOf(last));
+  }
+
+  /** Up to `max` messages with a lease, which may have just ended, after the first `skipped` in no particular order. */
+  leases(skipped: number, max: number): readonly HeldMessage[] {
+    const length = Math.min(max, this.#leased.size - skipped);
+    return Array.from({ length }, (_, i) => this.#table.read(this.#leased.addressAt(skipped + i)));
+  }
+
   /** Whether a held message waits for an earlier one with its key. */
   waitsForKey({ partition, offset }: HeldMessage): boolean {
     return this.#table.placeOf(this.#table.find(this.#queueId, partition, offset)) === NOWHERE;

@@ -112,6 +112,11 @@ export class JobSearch {
     return Promise.resolve({ jobs: [], next: undefined });
   }
 
+  /** The record of a job; undefined if it is damaged or deleted. */
+  record(topic: Topic, place: PartitionOffset): Promise<TimedRecord | undefined> {
+    return this.#records(topic, place, 1).then(({ records }) => records[0]);
+  }
+
   #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
     const { partition } = from;
     return this.#records(topic, from, this.#tuning.queueLooksMax).then(

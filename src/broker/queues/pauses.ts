@@ -8,16 +8,21 @@ import type { BrokerTuning } from "../tuning.ts";
 import { keyHashOf } from "./unseen.ts";
 
 const hashes = new WeakMap<readonly string[], ReadonlySet<number>>();
+const NONE: ReadonlySet<number> = new Set();
 
 /** Whether the jobs whose key has this hash are paused. */
-export function isKeyPaused(queue: Queue, keyHash: number): boolean {
+export const isKeyPaused = (queue: Queue, keyHash: number): boolean =>
+  pausedHashesOf(queue).has(keyHash);
+
+/** The hashes of a queue's paused keys. */
+export function pausedHashesOf(queue: Queue): ReadonlySet<number> {
   const { pausedKeys } = queue.settings;
-  if (pausedKeys === undefined) return false;
+  if (pausedKeys === undefined) return NONE;
   const paused =
     hashes.get(pausedKeys) ??
     new Set(pausedKeys.map((key) => keyHashOf(queue, Uint8Array.fromBase64(key))));
   hashes.set(pausedKeys, paused);
-  return paused.has(keyHash);
+  return paused;
 }
 
 /** The settings of a queue after it, or one of its keys, is paused or resumed. */

@@ -44,6 +44,7 @@ import { QueueChanges } from "./queue-changes.ts";
 import { type MessageCounts, QueueCounts } from "./queue-counts.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
+import { Stalls } from "./stalls.ts";
 import { Steering, steeringRefusal } from "./steering.ts";
 import { type ReadRecords, UnseenRecords } from "./unseen.ts";
 import { type Leased, type LeaseRequest, noSuchQueue, WorkerLines } from "./worker-lines.ts";
@@ -78,6 +79,14 @@ export interface QueueStatus extends MessageCounts {
   readonly waitingWorkers: number;
   /** Why the work queue cannot deliver or dead-letter messages; undefined when it can. */
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
+}
+
+/** The status of a work queue for the metrics. */
+export interface NamedQueueStatus extends QueueStatus {
+  readonly topic: string;
+  readonly group: string;
+  /** For how long one of its jobs has not moved. */
+  readonly stalledMs: number;
 }
 
 /** An unsettled message, and the work queue that it belongs to. */
@@ -119,6 +128,7 @@ interface QueueParts {
 /** Manages work queues on the leader: leases their messages to workers, and settles the messages. */
 export class Queues {
   readonly steering: Steering;
+  readonly stalls: Stalls;
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
   readonly #members: GroupMembers;
@@ -174,6 +184,8 @@ export class Queues {
     this.#lost = new LostMessages(replica, changes, gathering, tuning);
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
+    const watched = { replica, counts: this.#counts, lines: this.#lines, search: this.#search };
+    this.stalls = new Stalls(watched, tuning);
     this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
     const discard = new Discard({ ...parts, handOut, read }, tuning);
     const find = this.#find.bind(this);
@@ -429,13 +441,14 @@ export class Queues {
   }
 
   /** The message counts of all work queues. Yields nothing unless this node is the leader. */
-  *statuses(): Iterable<QueueStatus & { readonly topic: string; readonly group: string }> {
+  *statuses(): Iterable<NamedQueueStatus> {
     const { state, isLeading } = this.#replica;
     if (!isLeading) return;
     for (const queue of state.queues.all()) {
       const topic = state.byId(queue.topicId);
+      const stalledMs = this.stalls.of(queue)?.ms ?? 0;
       if (topic !== undefined)
-        yield { ...this.#statusOf(queue, topic), topic: topic.name, group: queue.group };
+        yield { ...this.#statusOf(queue, topic), topic: topic.name, group: queue.group, stalledMs };
     }
   }
 

@@ -58,6 +58,11 @@ export class WorkerLines {
     this.#tuning = tuning;
   }
 
+  /** Number of messages that a queue's rate and pause let it lease now. */
+  allowed(queue: Queue): number {
+    return this.#rates.allowed(queue);
+  }
+
   /** Number of workers that wait for messages of a queue. */
   sizeOf({ id }: Queue): number {
     return this.#lines.get(id)?.workers.size ?? 0;

@@ -35,6 +35,7 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
   AyderGroupBehind: [{ ayder_group_lag_records: "200000" }, { ayder_group_lag_records: "1000" }],
   AyderGroupsPileUp: [{ ayder_groups: "450000" }, { ayder_groups: "100" }],
   AyderQueueInTrouble: [{ ayder_queue_trouble: "1" }, { ayder_queue_trouble: "0" }],
+  AyderQueueStuck: [{ ayder_queue_stuck_seconds: "400" }, { ayder_queue_stuck_seconds: "60" }],
   AyderQueuePilesUp: [
     { 'ayder_queue_messages{state="ready"}': "200000" },
     { 'ayder_queue_messages{state="leased"}': "200000" },

@@ -1,12 +1,13 @@
 // The entry point of the console: its frame, the choice of the view, and the question for a token.
 
-import { type ComponentType, render, type VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import "./older-browsers.ts";
+import { type ComponentChildren, type ComponentType, render, type VNode } from "preact";
+import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import { type Address, href, useAddress } from "./address.ts";
 import "./console.css";
 import { counted } from "./format.ts";
 import { useReply } from "./loading.ts";
-import { ask, codeOf, type Fields, setInCluster, setToken, wordsOf } from "./node.ts";
+import { codeOf, type Fields, RIGHTS, setInCluster, setToken, wordsOf } from "./node.ts";
 import { Toast, valuesOf } from "./parts/action.tsx";
 import { Field } from "./parts/field.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
@@ -33,16 +34,15 @@ const VIEWS: readonly (readonly [
   ["sql", "SQL", "sql", SqlView],
 ];
 
-const RIGHTS = "/auth/token";
-
 function TokenForm({ done }: { readonly done: () => void }): VNode {
   const [error, setError] = useState("");
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector("input")?.focus(), []);
   const submit = (event: Event): void => {
     event.preventDefault();
-    setToken(valuesOf(form.current)["token"] ?? "");
-    ask({ path: RIGHTS }).then(done, (failure: unknown) => setError(wordsOf(failure)));
+    setToken(valuesOf(form.current)["token"] ?? "").then(done, (failure: unknown) =>
+      setError(wordsOf(failure)),
+    );
   };
   return (
     <div class="entrance">
@@ -86,6 +86,19 @@ function Unreachable({ nodes }: { readonly nodes: readonly Fields[] }): VNode {
       ))}
     </p>
   );
+}
+
+/** Says why a view cannot be shown, until the address changes. */
+function Guard({
+  address,
+  children,
+}: {
+  readonly address: Address;
+  readonly children: ComponentChildren;
+}): ComponentChildren {
+  const [error, reset] = useErrorBoundary();
+  useEffect(() => void (error && reset()), [address]);
+  return error ? <Empty title="This view cannot be shown">{wordsOf(error)}</Empty> : children;
 }
 
 function Console({ enter }: { readonly enter: () => void }): VNode {
@@ -149,7 +162,9 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
           rights.data && (
             <RightsContext.Provider value={rights.data}>
               {View ? (
-                <View {...address} segments={address.segments.slice(1)} />
+                <Guard address={address}>
+                  <View {...address} segments={address.segments.slice(1)} />
+                </Guard>
               ) : (
                 <Empty title="The console has no such view" />
               )}

@@ -29,6 +29,20 @@ export const size = (bytes: number): string => inUnits(bytes, SIZES);
 /** A duration: 90 s is 1.5 min. */
 export const duration = (ms: number): string => inUnits(ms, DURATIONS);
 
+const WORDS = Object.entries({
+  millisecond: 1,
+  second: 1000,
+  minute: 60_000,
+  hour: 3_600_000,
+  day: 86_400_000,
+});
+
+/** A duration without rounding or abbreviation: 6 minutes. */
+export function inWords(ms: number): string {
+  const [name, unit] = WORDS.findLast(([, one]) => ms % one === 0) ?? ["millisecond", 1];
+  return counted(ms / unit, name);
+}
+
 /** A moment in the browser's time zone: 2026-01-31 14:05:09. */
 export const moment = (timeMs: number): string => new Date(timeMs).toLocaleString("sv-SE");
 

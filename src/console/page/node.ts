@@ -15,10 +15,10 @@ export type Fields = ReturnType<typeof JSON.parse>;
 
 const token = (): string => localStorage.getItem(STORED) ?? KNOWN_TOKEN;
 
-const connect = (): Ayder =>
+const connect = (bearer = token()): Ayder =>
   new Ayder({
     nodes: [location.origin],
-    token: token(),
+    token: bearer,
     timeoutMs: TIMEOUT_MS,
     silenceMs: 2000,
     // The page may not follow a redirect to the leader, so a follower must forward its requests.
@@ -32,8 +32,12 @@ const connect = (): Ayder =>
 /** The client of the node that has served the page. */
 export let ayder = connect();
 
-/** Uses another token from now on, and keeps it in the browser. */
-export function setToken(text: string): void {
+/** The route that tells what a token permits. */
+export const RIGHTS = "/auth/token";
+
+/** Uses another token from now on, and keeps it in the browser, if the node accepts it. Throws `AyderError`. */
+export async function setToken(text: string): Promise<void> {
+  await connect(text.trim()).cluster.text({ path: RIGHTS });
   localStorage.setItem(STORED, text.trim());
   ayder = connect();
 }
@@ -49,11 +53,15 @@ export const withJson = (path: string, body: unknown, method = "POST"): Call => 
   body: JSON.stringify(body),
 });
 
-/** A tag for paths that percent-encodes each inserted value: path`/kv/${namespace}`. */
-export const path = (
-  parts: TemplateStringsArray,
-  ...values: readonly (string | number)[]
-): string => String.raw(parts, ...values.map(encodeURIComponent));
+/** A browser resolves `.` and `..` in a path even if they are encoded. */
+export const isAddressable = (name: string | number): boolean => name !== "." && name !== "..";
+
+/** A tag for paths that percent-encodes each inserted value: path`/kv/${namespace}`. Throws if one is not addressable. */
+export function path(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
+  const dots = values.find((value) => !isAddressable(value));
+  if (dots !== undefined) throw new Error(`A browser cannot send the name ${dots} in a path`);
+  return String.raw(parts, ...values.map(encodeURIComponent));
+}
 
 /** The parameters of a URL. Undefined and empty ones are left out. */
 export type Query = Readonly<Record<string, string | number | undefined>>;

@@ -21,6 +21,8 @@ export interface PageQuery {
   readonly after?: Uint8Array | undefined;
   readonly limit?: number | undefined;
   readonly values?: boolean | undefined;
+  /** Cuts each value to so many bytes. */
+  readonly value_bytes?: number | undefined;
   readonly encoding?: KeyEncoding;
 }
 
@@ -31,6 +33,7 @@ export interface ShownKey {
   readonly ttl_ms: number;
   readonly value?: string;
   readonly value_b64?: string;
+  readonly size?: number;
 }
 
 /** A page of the keys in a namespace, as far as this node has applied the log. */
@@ -109,13 +112,19 @@ export async function pageOfKeys(
     : limits.SMALL_REPLY_BYTES;
   let bytes = 0;
   let isMore = false;
-  const take = ({ key, value, cas, deadlineMs }: KeyEntry): boolean => {
+  const take = ({ key, value: whole, cas, deadlineMs }: KeyEntry): boolean => {
     if (Buffer.compare(key.subarray(0, prefix.length), prefix) !== 0) return false;
+    const isCut = query.value_bytes !== undefined;
+    const value = isCut ? whole.subarray(0, query.value_bytes) : whole;
     bytes += key.length + (values ? value.length : 0);
     isMore = keys.length === limit || (keys.length > 0 && bytes > bytesMax);
     if (isMore) return false;
     const shown = { key: decodeText(key), cas, ttl_ms: broker.timeLeft(deadlineMs) };
-    keys.push(values ? { ...shown, ...shownValue(value, query.encoding) } : shown);
+    keys.push(
+      values
+        ? { ...shown, ...shownValue(value, query.encoding), ...(isCut && { size: whole.length }) }
+        : shown,
+    );
     return true;
   };
   let isAfter = after !== undefined && Buffer.compare(after, prefix) >= 0;

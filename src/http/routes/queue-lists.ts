@@ -14,6 +14,8 @@ import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 import { countedQueue, shownQueue } from "./queues.ts";
 
+const NO_KEY = new Uint8Array(0);
+
 const QUEUES: RouteDoc = {
   method: "GET",
   path: "/broker/queues",
@@ -77,7 +79,7 @@ async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
   if (!path.ok) return path;
   const query = checkQuery(JobsQuery, call.request.url);
   if (!query.ok) return query;
-  const { state = "ready", limit = 100, after, encoding } = query.value;
+  const { state = "ready", limit = 100, after, key, encoding } = query.value;
   const refusalOf = (topic: string) => topicRefusal(call.grant, topic);
   const refusal = refusalOf(path.value.topic);
   if (refusal !== undefined) return fail(refusal);
@@ -93,6 +95,7 @@ async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
     const found = await services.reading.run(() => services.broker.queues.jobs(request));
     if (!found.ok) return found;
     for (const job of found.value.jobs) {
+      if (key !== undefined && Buffer.compare(key, job.record?.key ?? NO_KEY) !== 0) continue;
       // The page ends before the first job that does not fit, so that the last page is never empty.
       if (jobs.length === limit) return page(markBefore(from));
       jobs.push(shownJob(job, encoding === "b64"));

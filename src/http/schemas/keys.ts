@@ -128,6 +128,11 @@ export const ListKeysQuery = v.object({
     "Maximum number of keys in the reply, up to 1000. Default 100.",
   ),
   values: flag("`1` adds the values, up to 4 MiB of them."),
+  value_bytes: integer(
+    0,
+    limits.CONSUME_BYTES_DEFAULT,
+    "With `values`: only so many bytes of each value, and its whole `size`.",
+  ),
   // `keysInQuery` reads this parameter, because it may be repeated.
   key: parsed(
     (text) => text,

@@ -6,6 +6,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
   anyCase,
   atMost,
+  bytes,
   integerInBody,
   labelInBody,
   nameInBody,
@@ -354,6 +355,7 @@ export const QueuesReply = v.strictObject({
 /** URL parameters of the list of a queue's jobs. */
 export const JobsQuery = v.object({
   state: word(["ready", "leased", "delayed", "dead"], "Which jobs. Default `ready`."),
+  key: bytes(1, limits.JOB_SHOWN_BYTES_MAX, "Only jobs with this key."),
   limit: atMost(limits.LEASED_MESSAGES_MAX, "Maximum number of jobs, up to 1000. Default 100."),
   after: parsed(
     (text) => {

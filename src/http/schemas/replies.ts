@@ -196,6 +196,7 @@ export const ListKeysReply = v.strictObject({
       cas: count,
       ttl_ms: count,
       ...keyValue,
+      size: v.optional(count),
     }),
   ),
   count,

@@ -5,8 +5,8 @@ import { useMemo, useState } from "preact/hooks";
 import type { Call } from "../../../client/mod.ts";
 import { type Address, go, href } from "../address.ts";
 import { counted, duration, size, whole } from "../format.ts";
-import { useReply } from "../loading.ts";
-import { type Fields, path, queryOf } from "../node.ts";
+import { type Loaded, useLoaded, useReply } from "../loading.ts";
+import { ask, type Fields, isAddressable, path, queryOf } from "../node.ts";
 import { Action, Dialog, Form, FormButton, type Values } from "../parts/action.tsx";
 import { Field, Search } from "../parts/field.tsx";
 import { Card, Empty, Page, Shown } from "../parts/layout.tsx";
@@ -15,27 +15,21 @@ import { bytesOf, Preview, textOf, ValueView } from "../parts/value.tsx";
 import { useMay } from "../rights.ts";
 
 const PAGE_KEYS = 100;
-/** Characters of base64 that a line of the list needs. */
-const PREVIEW_CHARS = 400;
+/** Bytes of a value that a line of the list needs. */
+const PREVIEW_BYTES = 300;
 
-/** A key as a listing has it. */
+/** A key as a listing has it. The list has only the beginning of each value, and its `size`. */
 interface Entry {
   readonly key: string;
   readonly value: string;
+  readonly size: number;
   readonly cas: number;
   readonly ttl_ms: number;
 }
 
-const decodedBytes = (base64: string): number =>
-  0.75 * base64.length - (base64.slice(-2).split("=").length - 1);
-
-/** A browser resolves `.` and `..` in a path even if they are encoded. */
-const isAddressable = (key: string): boolean => key !== "." && key !== "..";
-
 /** The call that stores a form's value, if the key still has the version `cas`. 0: if it does not exist. */
 function putCall(namespace: string, key: string, cas: number, values: Values): Call {
   const { value = "", form, ttl } = values;
-  if (!isAddressable(key)) throw new Error(`A browser cannot send the key ${key} in a path`);
   const query = queryOf({ cas, ttl_ms: ttl ? Math.round(1000 * Number(ttl)) : undefined });
   const body = form === "base64" ? Uint8Array.fromBase64(value) : value;
   return { method: "PUT", path: path`/kv/${namespace}/${key}` + query, body };
@@ -125,31 +119,47 @@ function Namespaces({ query: { after } }: Address): VNode {
   );
 }
 
-function Detail({ value }: { readonly value: string }): VNode {
-  return <ValueView bytes={useMemo(() => bytesOf(value), [value])} />;
-}
-
-/** @param entry The key as it was when the user began. */
-const Editor = ({
-  namespace,
-  entry,
-  close,
-}: {
+interface Chosen {
   readonly namespace: string;
   readonly entry: Entry;
-  readonly close: () => void;
-}): VNode => (
-  <Dialog title={`Edit ${entry.key}`} onClose={close}>
-    <p class="quiet">It is stored only if the key still has version {entry.cas}.</p>
-    <Form
-      label="Store key"
-      needs="write"
-      call={(values) => putCall(namespace, entry.key, entry.cas, values)}
-      done={stored}
-      onClose={close}
-    >
-      <ValueFields entry={entry} />
-    </Form>
+}
+
+/** A key with its whole value, loaded once for each version. */
+function useWhole({ namespace, entry: { key, cas } }: Chosen): Loaded<Entry> {
+  const target = path`/kv/${namespace}` + queryOf({ key });
+  const load = async (signal: AbortSignal): Promise<Entry> => {
+    const [found] = (await ask({ path: target, signal })).keys;
+    if (found === undefined) throw new Error(`The key ${key} was deleted`);
+    return found;
+  };
+  return useLoaded(`${target} ${cas}`, load, Infinity);
+}
+
+function Detail(chosen: Chosen): VNode {
+  const loaded = useWhole(chosen);
+  const bytes = useMemo(() => bytesOf(loaded.data?.value ?? null), [loaded.data]);
+  return <Shown of={loaded}>{() => <ValueView bytes={bytes} />}</Shown>;
+}
+
+/** Edits the key as it was when the dialog opened. */
+const Editor = ({ close, ...chosen }: Chosen & { readonly close: () => void }): VNode => (
+  <Dialog title={`Edit ${chosen.entry.key}`} onClose={close}>
+    <Shown of={useWhole(chosen)}>
+      {(entry) => (
+        <>
+          <p class="quiet">It is stored only if the key still has version {entry.cas}.</p>
+          <Form
+            label="Store key"
+            needs="write"
+            call={(values) => putCall(chosen.namespace, entry.key, entry.cas, values)}
+            done={stored}
+            onClose={close}
+          >
+            <ValueFields entry={entry} />
+          </Form>
+        </>
+      )}
+    </Shown>
   </Dialog>
 );
 
@@ -159,12 +169,14 @@ function Keys({ segments: [namespace = ""], query }: Address): VNode {
   const mayWrite = useMay("write");
   const here = ["keys", namespace];
   const call = {
-    path: path`/kv/${namespace}` + queryOf({ values: 1, limit: PAGE_KEYS, prefix, after }),
+    path:
+      path`/kv/${namespace}` +
+      queryOf({ values: 1, value_bytes: PREVIEW_BYTES, limit: PAGE_KEYS, prefix, after }),
   };
   const link = ({ key }: Entry): VNode => (
     <a
       href={href(here, { prefix, after, key: key === opened ? undefined : key })}
-      class="key"
+      class="key name"
       aria-expanded={key === opened}
     >
       {key}
@@ -211,21 +223,22 @@ function Keys({ segments: [namespace = ""], query }: Address): VNode {
                   label="Keys"
                   rows={keys}
                   keyOf={({ key }) => key}
-                  detail={({ key, value }) => key === opened && <Detail value={value} />}
+                  detail={(entry) =>
+                    entry.key === opened && <Detail namespace={namespace} entry={entry} />
+                  }
                   columns={[
                     { label: "Key", cell: link },
                     {
                       label: "Value",
                       kind: "wide",
-                      cell: ({ value }) => (
-                        <Preview bytes={bytesOf(value.slice(0, PREVIEW_CHARS))} />
-                      ),
+                      isMinor: true,
+                      cell: ({ value }) => <Preview bytes={bytesOf(value)} />,
                     },
                     {
                       label: "Size",
                       kind: "number",
                       isMinor: true,
-                      cell: ({ value }) => size(decodedBytes(value)),
+                      cell: (entry) => size(entry.size),
                     },
                     {
                       label: "Version",

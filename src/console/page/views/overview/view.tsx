@@ -41,7 +41,9 @@ function Totals({ overview }: { readonly overview: Fields }): VNode {
 
 /** The view. A token for some topics gets no charts, which would tell of the others. */
 export function OverviewView(_: Address): VNode {
-  const overview = useReply(OVERVIEW);
+  const loaded = useReply(OVERVIEW);
+  // The last reply would show nodes as ready that may all be dead.
+  const overview = loaded.error === undefined ? loaded : { error: loaded.error };
   const hasCharts = useContext(RightsContext).topics === null;
   return (
     <Page

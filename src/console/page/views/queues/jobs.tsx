@@ -1,22 +1,22 @@
-// The jobs of a queue in one state, and the retry of dead ones.
+// The jobs of a queue in one state, of all keys or of one, with their retry and their discard.
 
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type { Call } from "../../../../client/mod.ts";
-import { type Address, href } from "../../address.ts";
+import { type Address, go, href } from "../../address.ts";
 import { counted, moment, relative, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, path, queryOf, withJson } from "../../node.ts";
 import { Action } from "../../parts/action.tsx";
+import { Search } from "../../parts/field.tsx";
 import { Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
-import { bytesOf, Preview, ValueView } from "../../parts/value.tsx";
+import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
 import { useCovers } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
+import { Discard, JOBS_MAX } from "./steering.tsx";
 
 const PAGE_JOBS = 50;
-/** The most that one redrive takes. */
-const RETRIED_MAX = 10_000;
 
 /** The states of jobs. */
 export const STATES = {
@@ -67,7 +67,15 @@ function retried({ redriven, skipped, more }: Fields): string {
 }
 
 /** A whole job, read from its record or its letter. */
-function Detail({ queue, job }: { readonly queue: Fields; readonly job: Fields }): VNode {
+function Detail({
+  queue,
+  state,
+  job,
+}: {
+  readonly queue: Fields;
+  readonly state: State;
+  readonly job: Fields;
+}): VNode {
   const topic = job.letter === undefined ? queue.topic : queue.dead_letter;
   const { partition, offset } = job.letter ?? job;
   const query = queryOf({ offset, limit: 1, encoding: "b64" });
@@ -79,9 +87,15 @@ function Detail({ queue, job }: { readonly queue: Fields; readonly job: Fields }
       {name}, partition {place.partition}, offset {place.offset}
     </a>
   );
+  const keyBytes = bytesOf(job.key_b64);
+  const key = keyBytes?.length === job.key_bytes ? textOf(keyBytes as Uint8Array) : undefined;
   const facts: Readonly<Record<string, ComponentChildren>> = {
     Reason: reasonOf(job),
-    Key: job.key_b64 !== null && <Preview bytes={bytesOf(job.key_b64)} />,
+    Key: key ? (
+      <a href={href(["queues", queue.topic, queue.group], { state, key })}>{key}</a>
+    ) : (
+      keyBytes && <Preview bytes={keyBytes} />
+    ),
     Attempts: `${job.attempts} of ${queue.max_attempts}`,
     [job.letter ? "Died" : "Written"]: job.timestamp_ms !== null && moment(job.timestamp_ms),
     [job.reason ? "Due" : "Lease ends"]: job.until_ms !== undefined && moment(job.until_ms),
@@ -98,6 +112,15 @@ function Detail({ queue, job }: { readonly queue: Fields; readonly job: Fields }
       <div>
         <Shown of={loaded}>{() => record && <ValueView bytes={value} />}</Shown>
       </div>
+      {state !== "leased" && (
+        <div class="area">
+          <Discard
+            queue={queue}
+            isDead={state === "dead"}
+            which={{ partition: job.partition, offset: job.offset }}
+          />
+        </div>
+      )}
     </div>
   );
 }
@@ -109,7 +132,6 @@ function columnsOf(queue: Fields, state: State, link: (job: Fields) => VNode): C
     { label: "Job", cell: link },
     {
       label: "Key",
-      isMinor: true,
       cell: ({ key_b64: key }) => (
         <span class="key">
           <Preview bytes={bytesOf(key)} />
@@ -193,11 +215,28 @@ function NoLetters({ queue }: { readonly queue: Fields }): VNode {
   );
 }
 
-/** A page of the jobs in one state. The address names the page and the open job. */
+const RetryAll = ({
+  queue,
+  only,
+}: {
+  readonly queue: Fields;
+  readonly only: string | undefined;
+}): VNode => (
+  <Action
+    label={only === undefined ? "Retry all" : "Retry key"}
+    needs="write"
+    isPrimary
+    warning={`Workers get the dead jobs of ${only === undefined ? queue.group : `the key ${only}`} again, up to ${whole(JOBS_MAX)} at a time. Each starts at its first attempt.`}
+    call={() => redrive(queue, { key: only, limit: JOBS_MAX })}
+    done={retried}
+  />
+);
+
+/** A page of the jobs in one state. The address names the key, the page and the open job. */
 export function Jobs({
   queue,
   state,
-  query: { after, job: opened },
+  query: { after, job: opened, key },
 }: {
   readonly queue: Fields;
   readonly state: State;
@@ -206,7 +245,7 @@ export function Jobs({
   const { topic, group, dead_letter: letters } = queue;
   const mayRead = useCovers(letters ?? topic);
   const isHidden = state === "dead" && (letters === null || !mayRead);
-  const query = queryOf({ state, limit: PAGE_JOBS, after, encoding: "b64" });
+  const query = queryOf({ state, key, limit: PAGE_JOBS, after, encoding: "b64" });
   const call = { path: `${groupPath(queue)}/jobs${query}` };
   const loaded = useReply(isHidden ? undefined : call);
   if (isHidden)
@@ -219,7 +258,8 @@ export function Jobs({
         )}
       </Card>
     );
-  const to = (more: Address["query"]): string => href(["queues", topic, group], { state, ...more });
+  const to = (more: Address["query"]): string =>
+    href(["queues", topic, group], { state, key, ...more });
   const link = (job: Fields): VNode => (
     <a
       href={to({ after, job: idOf(job) === opened ? undefined : idOf(job) })}
@@ -228,22 +268,30 @@ export function Jobs({
       {job.partition}:{job.offset}
     </a>
   );
-  const retryAll = state === "dead" && loaded.data?.jobs.length > 0 && (
-    <Action
-      label="Retry all"
-      needs="write"
-      isPrimary
-      warning={`Workers get the dead jobs of ${group} again, up to ${whole(RETRIED_MAX)} at a time. Each starts at its first attempt.`}
-      call={() => redrive(queue, { limit: RETRIED_MAX })}
-      done={retried}
-    />
+  const hasJobs = loaded.data?.jobs.length > 0;
+  const actions = (
+    <>
+      <Search
+        label="Jobs with the key"
+        value={key}
+        onSearch={(text) => go(["queues", topic, group], { state, key: text })}
+      />
+      {hasJobs && key && state !== "leased" && (
+        <Discard queue={queue} isDead={state === "dead"} which={{ key }} />
+      )}
+      {hasJobs && state === "dead" && <RetryAll queue={queue} only={key || undefined} />}
+    </>
   );
   return (
-    <Card title={STATES[state].title} call={call} actions={retryAll} isFlush>
+    <Card title={STATES[state].title} call={call} actions={actions} isFlush>
       <Shown of={loaded}>
         {({ jobs, next_after: next }) =>
           jobs.length === 0 && next === null && after === undefined ? (
-            <NoJobs queue={queue} state={state} />
+            key ? (
+              <Empty title={`No ${state} jobs with the key ${key}`} />
+            ) : (
+              <NoJobs queue={queue} state={state} />
+            )
           ) : (
             <>
               <Table<Fields>
@@ -251,10 +299,16 @@ export function Jobs({
                 rows={jobs}
                 keyOf={idOf}
                 columns={columnsOf(queue, state, link)}
-                detail={(job) => idOf(job) === opened && <Detail queue={queue} job={job} />}
+                detail={(job) =>
+                  idOf(job) === opened && <Detail queue={queue} state={state} job={job} />
+                }
               />
               <Pager
-                note={`${whole(jobs.length)} of ${counted(Math.max(jobs.length, queue[state]), "job")}`}
+                note={
+                  key
+                    ? `${counted(jobs.length, "job")} with this key`
+                    : `${whole(jobs.length)} of ${counted(Math.max(jobs.length, queue[state]), "job")}`
+                }
                 links={[
                   ["First", after && to({})],
                   ["Next", next === null ? undefined : to({ after: next })],

@@ -1,4 +1,4 @@
-// One work queue: its counts, a tab for the jobs of each state, and its settings.
+// One work queue: its steering, its counts, a tab for the jobs of each state, and its settings.
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
@@ -12,20 +12,8 @@ import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { Jobs, STATES, type State } from "./jobs.tsx";
 import "./queues.css";
 import { Settings } from "./settings.tsx";
-
-/** Why a queue is blocked, and what helps. */
-export function troubleOf({ trouble, dead_letter: letters }: Fields): string {
-  const words: Readonly<Record<string, string>> = {
-    dead_letter_topic_missing: `Failed jobs stay in the queue, because the dead-letter topic ${letters} is missing. Save the settings to create it.`,
-    dead_letter_refused: `Failed jobs stay in the queue, because the settings of the dead-letter topic ${letters} refuse them.`,
-    disk_full: "Failed jobs stay in the queue, because the disk is full.",
-    records_damaged: "A failed job stays in the queue, because its record is damaged.",
-    bucket_unavailable: "A failed job stays in the queue, because the bucket cannot be read.",
-    too_many_messages:
-      "The queue hands out no new jobs, because it holds too many leased and delayed ones.",
-  };
-  return words[trouble] ?? trouble;
-}
+import { stateOf, troubleOf, useStuck } from "./state.tsx";
+import { Steering } from "./steering.tsx";
 
 const DeleteQueue = (name: GroupName): VNode => (
   <Action
@@ -65,6 +53,7 @@ export function Queue({
   const { topic, group } = name;
   const loaded = useReply(groupPath(name));
   const { data } = loaded;
+  const stuck = useStuck()(name);
   const isGroup = data !== undefined && data.mode !== "queue";
   useEffect(() => void (isGroup && location.replace(href(["groups", topic, group]))), [isGroup]);
   const state = Object.hasOwn(STATES, query["state"] ?? "") ? (query["state"] as State) : "ready";
@@ -87,12 +76,18 @@ export function Queue({
         {(queue) => (
           <div class="queue">
             {queue.trouble !== null && <p class="notice">{troubleOf(queue)}</p>}
+            {stuck !== undefined && (
+              <p class="notice warn">
+                {stuck} <a href="/docs/operating/monitoring#stuck-jobs">What to do</a>
+              </p>
+            )}
             {queue.lost > 0 && (
               <p class="notice warn">
                 {counted(queue.lost, "job was", "jobs were")} deleted from the topic before a worker
                 had finished. <a href="/docs/concepts/queues#retention">Retention and queues</a>
               </p>
             )}
+            <Steering queue={queue} state={stateOf(queue, stuck)} />
             <Tabs current={tab} tabs={tabsOf(queue)} />
             {tab === "settings" ? (
               <Settings queue={queue} />

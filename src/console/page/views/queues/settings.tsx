@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import type { Call } from "../../../../client/mod.ts";
 import { go } from "../../address.ts";
+import { counted } from "../../format.ts";
 import { type Fields, withJson } from "../../node.ts";
 import { Form, FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
@@ -14,7 +15,35 @@ function millisecondsOf(seconds: string): number {
   return Math.round(1000 * Number(seconds));
 }
 
-/** Empty fields are left to the node, which keeps their values or takes its defaults. */
+/** An empty time limit or rate removes it. */
+function limitsOf({ timeout, max, per }: Values): object {
+  if (max && !per) throw new Error("A rate needs its period");
+  return {
+    ...(timeout !== undefined && { timeout_ms: timeout ? millisecondsOf(timeout) : null }),
+    ...(max !== undefined && {
+      rate: max ? { max: Number(max), per_ms: millisecondsOf(per ?? "") } : null,
+    }),
+  };
+}
+
+/** What these settings would cost a queue. */
+function lossesOf(queue: Fields, { letters = "", retain, attempts }: Values): string | undefined {
+  const [before, after] = [queue.dead_letter, letters.trim()];
+  const losses = [
+    before !== null && after !== before && `The dead jobs in ${before} can no longer be retried.`,
+    before !== null && after === "" && "Jobs that are given up will be dropped.",
+    after === "" &&
+      attempts &&
+      Number(attempts) < queue.max_attempts &&
+      `Jobs that have failed ${counted(Number(attempts), "time")} are dropped.`,
+    queue.retain &&
+      retain === "false" &&
+      `The retention of ${queue.topic} deletes old jobs, also unfinished ones.`,
+  ];
+  return losses.filter(Boolean).join(" ") || undefined;
+}
+
+/** Other empty fields are left to the node, which keeps their values or takes its defaults. */
 function setCall(name: GroupName, values: Values): Call {
   const { lease, attempts, backoff, letters, retain, order, from } = values;
   const body = {
@@ -24,6 +53,7 @@ function setCall(name: GroupName, values: Values): Call {
     ...(backoff && { backoff_ms: backoff.match(/[^\s,]+/g)?.map(millisecondsOf) }),
     ...(letters !== undefined && { dead_letter: letters.trim() || null }),
     ...(retain && { retain: retain === "true" }),
+    ...limitsOf(values),
     order,
     from,
   };
@@ -76,15 +106,32 @@ export const Settings = ({ queue }: { readonly queue: Fields }): VNode => (
     <Form
       label="Save settings"
       needs="admin"
-      warning={({ letters = "" }) =>
-        queue.dead_letter === null || letters.trim() === queue.dead_letter
-          ? undefined
-          : `The dead jobs in ${queue.dead_letter} can no longer be retried.${letters.trim() === "" ? " Jobs that are given up will be dropped." : ""}`
-      }
+      warning={(values) => lossesOf(queue, values)}
       call={(values) => setCall(queue, values)}
       done={() => "The settings are saved"}
     >
       <SettingFields queue={queue} />
+      <Field
+        label="Time limit in seconds"
+        name="timeout"
+        value={queue.timeout_ms ? queue.timeout_ms / 1000 : ""}
+        placeholder="none"
+        hint="Ends an attempt, however often its lease is extended."
+      />
+      <Field
+        label="Rate in jobs"
+        name="max"
+        type="number"
+        value={queue.rate?.max}
+        placeholder="unlimited"
+        hint="The most that all workers together get in a period."
+      />
+      <Field
+        label="Period in seconds"
+        name="per"
+        value={(queue.rate?.per_ms ?? 1000) / 1000}
+        hint="The time in which the rate is counted."
+      />
       <Field
         label="Unfinished jobs"
         hint="What the retention of the topic does with them."

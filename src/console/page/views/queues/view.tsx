@@ -8,8 +8,9 @@ import { type Fields, queryOf, withJson } from "../../node.ts";
 import { Icon } from "../../parts/icon.tsx";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
-import { Queue, troubleOf } from "./queue.tsx";
+import { Queue } from "./queue.tsx";
 import { NewQueue } from "./settings.tsx";
+import { stateOf, useStuck } from "./state.tsx";
 
 const PAGE_QUEUES = 50;
 
@@ -32,24 +33,13 @@ const countColumn = (label: string, isMinor = false): Column<Fields> => ({
   },
 });
 
-function stateOf(queue: Fields): VNode {
-  if (queue.trouble !== null)
-    return (
-      <span title={troubleOf(queue)}>
-        <Badge tone="bad">blocked</Badge>
-      </span>
-    );
-  if (queue.leased > 0) return <Badge tone="good">working</Badge>;
-  return queue.ready > 0 ? <Badge tone="warn">waiting</Badge> : <Badge>idle</Badge>;
-}
-
-const COLUMNS: readonly Column<Fields>[] = [
+const columnsOf = (stuckOf: ReturnType<typeof useStuck>): readonly Column<Fields>[] => [
   {
     label: "Queue",
     kind: "wide",
     cell: (queue) => (
       <a href={linkTo(queue)}>
-        {queue.trouble !== null && <Icon name="alert" />} {queue.group}
+        {(queue.trouble ?? stuckOf(queue)) && <Icon name="alert" />} {queue.group}
       </a>
     ),
   },
@@ -61,7 +51,7 @@ const COLUMNS: readonly Column<Fields>[] = [
       </a>
     ),
   },
-  { label: "State", isMinor: true, cell: stateOf },
+  { label: "State", isMinor: true, cell: (queue) => stateOf(queue, stuckOf(queue)) },
   countColumn("Ready"),
   countColumn("Leased", true),
   countColumn("Delayed", true),
@@ -70,6 +60,7 @@ const COLUMNS: readonly Column<Fields>[] = [
 
 function Queues({ query: { after, topic } }: Address): VNode {
   const call = { path: `/broker/queues${queryOf({ limit: PAGE_QUEUES, topic, after })}` };
+  const columns = columnsOf(useStuck());
   const settings = { mode: "queue", dead_letter: `${topic ?? "jobs"}.dead` };
   const example = withJson(`/broker/groups/${topic ?? "jobs"}/mailer`, settings, "PUT");
   return (
@@ -87,7 +78,7 @@ function Queues({ query: { after, topic } }: Address): VNode {
                   label="Queues"
                   rows={queues}
                   keyOf={(one) => linkTo(one)}
-                  columns={COLUMNS}
+                  columns={columns}
                 />
                 <Pager
                   note={counted(queues.length, "queue")}

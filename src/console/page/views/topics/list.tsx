@@ -3,14 +3,14 @@
 import type { VNode } from "preact";
 import type { Call } from "../../../../client/mod.ts";
 import { type Address, go, href } from "../../address.ts";
-import { counted, short, size, whole } from "../../format.ts";
+import { counted, inWords, short, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, queryOf, withJson } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field, Search } from "../../parts/field.tsx";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
-import { keptOf, parsed } from "./retention.ts";
+import { keptOf, parsed, UNLIMITED } from "./retention.ts";
 
 const PAGE_TOPICS = 100;
 
@@ -30,7 +30,12 @@ const NewTopic = (): VNode => (
     needs="admin"
     isPrimary
     call={createCall}
-    done={({ topic }) => `The topic ${topic} is ready`}
+    done={({ topic }, { ttl }) => {
+      const ttlMs = parsed("ttl_ms", ttl);
+      const kept =
+        ttlMs > 0 && ttlMs < UNLIMITED ? `, and keeps records for ${inWords(ttlMs)}` : "";
+      return `The topic ${topic} is ready${kept}`;
+    }}
   >
     <Field label="Name" name="name" isRequired hint="Letters, digits, and . _ -" />
     <Field

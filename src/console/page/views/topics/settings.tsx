@@ -9,13 +9,25 @@ import { Action, Form, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
 import { useMay } from "../../rights.ts";
-import { inEffect, isDeleting, keptOf, type Limit, parsed, typed, UNLIMITED } from "./retention.ts";
+import {
+  inEffect,
+  isCompacting,
+  isDeleting,
+  keptOf,
+  type Limit,
+  lossOf,
+  parsed,
+  typed,
+  UNLIMITED,
+} from "./retention.ts";
 
 interface Props {
   readonly topic: Fields;
 }
 
 const LIMITS = { ttl_ms: "retention.ms", max_bytes: "retention.bytes" } as const;
+
+const AT_ONCE = "at once, and also if a group has not read them.";
 
 /** Unlike `/broker/retention`, this call does not create a topic that was deleted meanwhile. */
 const configure = ({ topic }: Fields, settings: object): Call =>
@@ -32,11 +44,11 @@ function Retention({ topic }: Props): VNode {
       ),
     );
   const warning = (values: Values): string | undefined =>
-    limits.some(
-      (limit) => inEffect(topic, limit, parsed(limit, values[limit])) < inEffect(topic, limit),
-    )
-      ? `The records of ${topic.topic} beyond the new limit are deleted at once, also those that a group has not read.`
-      : undefined;
+    limits
+      .map((limit) => [limit, inEffect(topic, limit, parsed(limit, values[limit]))] as const)
+      .filter(([limit, value]) => value < inEffect(topic, limit))
+      .map(([limit, value]) => `${lossOf(limit, value)} from ${topic.topic}, ${AT_ONCE}`)
+      .join(" ") || undefined;
   const field = (limit: Limit, label: string, like: string): VNode => (
     <Field
       key={`${limit} ${topic.retention[limit]}`}
@@ -115,6 +127,34 @@ function changesOf(before: Values, { others = "", ...own }: Values): Record<stri
   return Object.fromEntries(changed.map((name) => [name, after.get(name) ?? null]));
 }
 
+/** The settings that decide how soon compaction deletes. */
+const COMPACTION_TIMES = ["min.compaction.lag.ms", "max.compaction.lag.ms", "delete.retention.ms"];
+
+/** What a change of the settings deletes; undefined if nothing. */
+function lossesOf(topic: Fields, values: Values): string | undefined {
+  const settings: Values = topic.settings ?? {};
+  const [before, after] = [settings["cleanup.policy"], values["cleanup.policy"] || undefined];
+  const losses: string[] = [];
+  if (isCompacting(after) && !isCompacting(before))
+    losses.push(
+      `The topic ${topic.topic} keeps only the last record of each key: all earlier ones are deleted. It can never have a queue or take dead letters again, even if you switch back.`,
+    );
+  else if (
+    isCompacting(after) &&
+    COMPACTION_TIMES.some((name) => name in changesOf(settings, values))
+  )
+    losses.push(
+      `Compaction may delete the replaced records and the tombstones of ${topic.topic} sooner.`,
+    );
+  if (isDeleting(after) && !isDeleting(before)) {
+    losses.push(`Retention begins to delete the old records of ${topic.topic}.`);
+    for (const limit of Object.keys(LIMITS) as Limit[])
+      if (inEffect(topic, limit) < UNLIMITED)
+        losses.push(`${lossOf(limit, inEffect(topic, limit))} ${AT_ONCE}`);
+  }
+  return losses.join(" ") || undefined;
+}
+
 function Others({ topic }: Props): VNode {
   const settings: Values = topic.settings ?? {};
   const others = Object.entries(settings).filter(([name]) => !OWN.includes(name));
@@ -137,17 +177,13 @@ function Others({ topic }: Props): VNode {
       />
     );
   };
-  const warning = (values: Values): string | undefined =>
-    !isDeleting(settings["cleanup.policy"]) && isDeleting(values["cleanup.policy"] || undefined)
-      ? `Retention begins to delete the old records of ${topic.topic}.`
-      : undefined;
   return (
     <Card title="Other settings">
       <Form
         label="Save settings"
         needs="admin"
         call={(values) => configure(topic, changesOf(settings, values))}
-        warning={warning}
+        warning={(values) => lossesOf(topic, values)}
         done={() => "The settings are saved"}
       >
         <div class="fields" key={JSON.stringify(settings)}>
@@ -155,7 +191,7 @@ function Others({ topic }: Props): VNode {
             "cleanup.policy",
             "delete",
             ["compact", "compact,delete"],
-            "With compact, every record needs a key. Without delete, retention deletes nothing.",
+            "Compact deletes all but the last record of each key, and every record needs one. Without delete, retention deletes nothing.",
           )}
           {choice(
             "message.timestamp.type",

@@ -7,6 +7,7 @@ import { refreshAll } from "../../loading.ts";
 import { type Fields, path, queryOf } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
+import { isCompacting } from "./retention.ts";
 
 /** The call that writes a message. */
 export function produceCall(
@@ -42,6 +43,11 @@ export function WriteMessage({ topic }: { readonly topic: Fields }): VNode {
       needs="write"
       isPrimary
       call={(values) => produceCall(topic.topic, values)}
+      warning={({ form, key }) =>
+        form === "null" && isCompacting(topic.settings?.["cleanup.policy"])
+          ? `Compaction deletes all records of ${topic.topic} with the key ${key}.`
+          : undefined
+      }
       done={done}
     >
       <Field label="Value" name="value" type="area" placeholder='{"item":"widget"}' />

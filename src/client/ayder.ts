@@ -2,13 +2,26 @@
 
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { type ConsumeOptions, Consumer, type PageHandler } from "./consumer.ts";
+import { AyderError } from "./errors.ts";
+import { Groups } from "./groups.ts";
 import { Keys } from "./keys.ts";
 import type { Message, Value } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 import { type Produced, type ProduceOptions, Producer } from "./producer.ts";
+import { Queue } from "./queue.ts";
+import { Queues } from "./queues.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
 import { type TailOptions, tail } from "./tail.ts";
+import { Tokens } from "./tokens.ts";
 import { Topics } from "./topics.ts";
-import { store, Transaction, type TransactionResult, type WriteOptions } from "./transaction.ts";
+import {
+  store,
+  Transaction,
+  type TransactionResult,
+  WRITE_OPTIONS,
+  type WriteOptions,
+} from "./transaction.ts";
+import { type JobHandler, Worker, type WorkOptions } from "./worker.ts";
 
 /** How a client works. */
 export interface AyderOptions extends ClusterOptions {
@@ -16,8 +29,16 @@ export interface AyderOptions extends ClusterOptions {
   readonly queueBytesMax?: number | undefined;
 }
 
-import { Queue } from "./queue.ts";
-import { type JobHandler, Worker, type WorkOptions } from "./worker.ts";
+const checkClient = optionCheck<AyderOptions>("Ayder", {
+  nodes: 1,
+  token: 1,
+  timeoutMs: 1,
+  silenceMs: 1,
+  queueBytesMax: 1,
+  fetch: 1,
+  onWarning: 1,
+});
+const checkTransact = optionCheck<WriteOptions>("transact", WRITE_OPTIONS);
 
 /** A client of one cluster. It holds no connection that must be closed. */
 export class Ayder {
@@ -25,18 +46,35 @@ export class Ayder {
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly keys: Keys;
+  readonly groups: Groups;
+  readonly queues: Queues;
+  readonly tokens: Tokens;
   readonly #producer: Producer;
 
   constructor(options: AyderOptions = {}) {
     this.cluster = new Cluster(options);
+    checkClient(options, this.cluster.warn);
     this.topics = new Topics(this.cluster);
     this.keys = new Keys(this.cluster);
+    this.groups = new Groups(this.cluster);
+    this.queues = new Queues(this.cluster);
+    this.tokens = new Tokens(this.cluster);
     this.#producer = new Producer(this.cluster, options.queueBytesMax);
   }
 
   /** Appends a record, and resolves when it is durable. The records of one client for one topic are stored in the order of the calls. */
   produce(topic: string, value: Value, options?: ProduceOptions): Promise<Produced> {
     return this.#producer.produce(topic, value, options);
+  }
+
+  /** Resolves when the records that wait take at most half of `queueBytesMax`. Await it between calls of `produce`. */
+  ready(): Promise<void> {
+    return this.#producer.backlog.ready();
+  }
+
+  /** Resolves when all earlier calls of `produce` have ended. Each call reports its own failure. */
+  flush(): Promise<void> {
+    return this.#producer.backlog.flush();
   }
 
   /** Yields the records of a topic as they arrive, each once, also across a lost node. */
@@ -67,10 +105,24 @@ export class Ayder {
     build: (txn: Transaction) => unknown,
     options?: WriteOptions,
   ): Promise<TransactionResult> {
-    const txn = new Transaction();
+    checkTransact(options, this.cluster.warn);
+    const txn = new Transaction(this.cluster.warn);
     await build(txn);
-    return txn.isEmpty
-      ? { produced: [], kv: [], duplicate: false }
-      : store(this.cluster, txn, options);
+    if (!txn.isEmpty) return store(this.cluster, txn, options);
+    // The node takes no transaction without a change, so a read checks the conditions.
+    const entries = await this.keys.getMany(
+      txn.conditions.map(({ kv }) => kv),
+      options,
+    );
+    for (const [at, { kv, cas }] of txn.conditions.entries()) {
+      const current = entries[at]?.cas ?? 0;
+      if (current === cas) continue;
+      const reply = { expected: cas, current, failed: { expect: at } };
+      throw new AyderError("cas_mismatch", `Key ${kv} has cas ${current}, not ${cas}`, {
+        status: 409,
+        reply,
+      });
+    }
+    return { produced: [], kv: [], duplicate: false };
   }
 }

@@ -1,15 +1,18 @@
 // Sends requests to a cluster: finds and follows its leader, and repeats what may be repeated until the deadline of the call.
 
-import { AyderError, type AyderErrorCode } from "./errors.ts";
-import { SilenceWatch } from "./silence.ts";
-import { after, onAbort, pause } from "./waiting.ts";
+import { AyderError, type AyderErrorCode, causeOf, codeOf, isUntrusted } from "./errors.ts";
+import type { Warn } from "./options.ts";
+import { ownConnection, SilenceWatch } from "./silence.ts";
+import { after, onAbort, orAbort, pause } from "./waiting.ts";
 
 /** How a client reaches a cluster. */
 export interface ClusterOptions {
   /** The HTTP addresses of some or all nodes. Default: `http://localhost:1109`. */
   readonly nodes?: readonly string[] | undefined;
-  /** The bearer token. Default: `dev`. */
-  readonly token?: string | undefined;
+  /** The bearer token. Default: `dev`. A function is called for the first request, and again when a node refuses its token. */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
+  /** Gets each warning of the nodes or the client once. Default: `console.warn`. */
+  readonly onWarning?: ((text: string) => void) | undefined;
   /** The deadline of each call, with all its attempts. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
   /** A node that sends nothing for twice this long, not even its health, counts as lost. Default: 1,000. */
@@ -40,6 +43,10 @@ export interface Call extends CallOptions {
   readonly attemptsMax?: number | undefined;
   /** How long the node may hold the request on purpose. The deadline is later by as much. */
   readonly waitMs?: number | undefined;
+  /** An earlier deadline between attempts, which holds only while none of them can have been stored. */
+  readonly unsentMs?: number | undefined;
+  /** Called after an attempt whose outcome is unknown. */
+  readonly onDoubt?: (() => void) | undefined;
 }
 
 /** A reply whose body arrives in pieces. Reading fails with `unreachable` when the node is lost. */
@@ -58,8 +65,9 @@ const PAUSE_MS_MAX = 250;
 const FORMING_FAILURES_MAX = 20;
 /** The errors of Node and Bun for a request that never left this machine. */
 const NOT_SENT = /^(ECONNREFUSED|ConnectionRefused|ENOTFOUND|EAI_AGAIN|FailedToOpenSocket)$/;
-/** Errors of TLS, which another attempt does not mend. */
-const UNTRUSTED = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/;
+/** An attempt that its deadline cuts off has an unknown outcome, so none begins with less time than this, or than its pause. */
+const ATTEMPT_MS_MIN = 100;
+const WARNINGS_KEPT = 1000;
 
 /** One request to one node. */
 interface Attempt {
@@ -68,13 +76,20 @@ interface Attempt {
   readonly control: AbortController;
   /** Ends the watch over the node and over the caller's signal. */
   readonly end: () => void;
+  /** The answer of the token function that the request uses. */
+  token?: Promise<string>;
+  isSent?: true;
 }
 
 /** The connection of a client to its cluster. */
 export class Cluster {
   readonly timeoutMs: number;
   readonly #nodes: readonly string[];
-  readonly #authorization: string;
+  readonly #token: NonNullable<ClusterOptions["token"]>;
+  /** The last answer of the token function, which all calls share. */
+  #given: Promise<string> | undefined;
+  readonly #onWarning: Warn;
+  readonly #warned = new Set<string>();
   readonly #silenceMs: number;
   readonly #fetch: NonNullable<ClusterOptions["fetch"]>;
   readonly #watches = new Map<string, SilenceWatch>();
@@ -90,10 +105,31 @@ export class Cluster {
     const [first] = this.#nodes;
     if (first === undefined) throw new TypeError("nodes must name at least one node");
     this.#node = first;
-    this.#authorization = `Bearer ${token}`;
+    this.#token = token;
+    // biome-ignore lint/suspicious/noConsole: a library has no other place for a warning.
+    this.#onWarning = options.onWarning ?? ((text) => console.warn(`Ayder: ${text}`));
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#silenceMs = options.silenceMs ?? SILENCE_MS;
     this.#fetch = options.fetch ?? ((url, init) => fetch(url, init));
+  }
+
+  /** Passes a warning to `onWarning`, unless it was passed before. */
+  readonly warn: Warn = (text) => {
+    if (this.#warned.has(text)) return;
+    if (this.#warned.size === WARNINGS_KEPT) this.#warned.clear();
+    this.#warned.add(text);
+    try {
+      this.#onWarning(text);
+    } catch {
+      // The call that caused the warning may be stored, so it must not fail.
+    }
+  };
+
+  /** Like `json`, and passes the `warnings` of the reply to `onWarning`. */
+  async heeding<T>(call: Call): Promise<T> {
+    const reply = await this.json<T & { readonly warnings?: readonly string[] }>(call);
+    reply.warnings?.forEach(this.warn);
+    return reply;
   }
 
   /** Makes a call and parses its JSON reply. */
@@ -126,7 +162,8 @@ export class Cluster {
   async #repeat<T>(call: Call, read: (reply: Response, attempt: Attempt) => T | Promise<T>) {
     const { signal, isRepeatable = methodOf(call) === "GET" } = call;
     const endMs = performance.now() + (call.timeoutMs ?? this.timeoutMs) + (call.waitMs ?? 0);
-    let mayBeStored = false;
+    const unsentEndMs = Math.min(endMs, performance.now() + (call.unsentMs ?? Infinity));
+    let [mayBeStored, wasRefused, untrusted] = [false, false, 0];
     for (let failures = 0; ; failures++) {
       signal?.throwIfAborted();
       const attempt = this.#begin(signal);
@@ -142,16 +179,24 @@ export class Cluster {
         clearTimeout(late);
       }
       attempt.end();
+      const isRefused = error.code === "unauthorized" && attempt.token !== undefined;
+      if ((isRefused || !attempt.isSent) && attempt.token === this.#given) this.#given = undefined;
       signal?.throwIfAborted();
+      // No later refusal ends the doubt: the earlier request can still arrive, when its condition holds again.
       mayBeStored ||= error.isOutcomeUnknown && methodOf(call) !== "GET";
-      const isForming = error.code === "upgrade_pending" && failures < FORMING_FAILURES_MAX;
-      const mayPass = isForming || (error.isPassing && !UNTRUSTED.test(codeOf(error.cause)));
-      // A conflict is decided after the idempotency key was looked up. Other refusals say nothing about earlier attempts.
-      if (!mayPass) throw mayBeStored && error.status !== 409 ? withOutcome(error, true) : error;
-      const pauseMs = this.#turnAway(attempt.node, error, failures);
-      const isLast = failures + 1 === call.attemptsMax;
-      if (isLast || (mayBeStored && !isRepeatable) || performance.now() + pauseMs >= endMs)
-        throw withOutcome(error, mayBeStored);
+      if (mayBeStored) call.onDoubt?.();
+      const mayPass =
+        error.isPassing ||
+        (isRefused && !wasRefused) ||
+        (error.code === "upgrade_pending" && failures < FORMING_FAILURES_MAX) ||
+        (isUntrusted(error.cause) && ++untrusted < this.#nodes.length);
+      if (!mayPass) throw mayBeStored ? withOutcome(error, true) : error;
+      wasRefused = isRefused;
+      const pauseMs = isRefused ? 0 : this.#turnAway(attempt.node, error, failures);
+      const leftMs = (mayBeStored ? endMs : unsentEndMs) - performance.now() - pauseMs;
+      const isLast =
+        failures + 1 === call.attemptsMax || leftMs <= Math.min(pauseMs, ATTEMPT_MS_MIN);
+      if (isLast || (mayBeStored && !isRepeatable)) throw withOutcome(error, mayBeStored);
       if (pauseMs > 0) await pause(pauseMs, signal);
     }
   }
@@ -171,14 +216,31 @@ export class Cluster {
 
   #watch(node: string): SilenceWatch {
     const probe = (signal: AbortSignal) =>
-      this.#fetch(`${node}/health`, { signal }).then((reply) => reply.text());
+      this.#fetch(`${node}/health`, { ...ownConnection(node), signal }).then((reply) =>
+        reply.text(),
+      );
     const watch = new SilenceWatch(probe, this.#silenceMs);
     this.#watches.set(node, watch);
     return watch;
   }
 
-  async #send(call: Call, { node, watch, control }: Attempt): Promise<Response> {
-    const headers: Record<string, string> = { ...call.headers, authorization: this.#authorization };
+  /** Calls the token function, unless its last answer is still good. */
+  #tokenFor(attempt: Attempt, ask: () => string | Promise<string>): Promise<string> {
+    this.#given ??= (async () => {
+      const token = await ask();
+      if (typeof token !== "string") throw new TypeError("It has returned no string");
+      return token;
+    })();
+    attempt.token = this.#given;
+    return orAbort(attempt.token, attempt.control.signal);
+  }
+
+  async #send(call: Call, attempt: Attempt): Promise<Response> {
+    const { node, watch, control } = attempt;
+    const token =
+      typeof this.#token === "function" ? await this.#tokenFor(attempt, this.#token) : this.#token;
+    attempt.isSent = true;
+    const headers: Record<string, string> = { ...call.headers, authorization: `Bearer ${token}` };
     if (this.#wantsForward) headers["ayder-forward"] = "1";
     const reply = await this.#fetch(node + call.path, {
       method: methodOf(call),
@@ -193,10 +255,11 @@ export class Cluster {
   }
 
   /** Chooses the node for the next attempt, and returns the pause before it. */
-  #turnAway(node: string, { code, reply }: AyderError, failures: number): number {
+  #turnAway(node: string, error: AyderError, failures: number): number {
+    const { code, reply } = error;
     const pauseMs =
       Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures) * (0.5 + Math.random() / 2);
-    if (code === "rate_limited") return Number(reply["retry_after"] ?? 1) * 1000;
+    if (code === "rate_limited") return retryAfterMs(error);
     // Other calls may have moved on already.
     if (code === "overloaded" || code === "upgrade_pending" || node !== this.#node) return pauseMs;
     const leader = code === "redirect_to_leader" ? String(reply["leader_url"] ?? "") : undefined;
@@ -234,6 +297,10 @@ export class Cluster {
 const LATE = new Error("The deadline of the call has passed");
 const SILENT = new Error("The node has gone silent");
 
+/** The pause that a node asks of a token that is over its rate limit. */
+export const retryAfterMs = ({ reply }: AyderError): number =>
+  Number(reply["retry_after"] ?? 1) * 1000;
+
 const methodOf = ({ method, body }: Call): string =>
   method ?? (body === undefined ? "GET" : "POST");
 
@@ -245,18 +312,12 @@ function addressOf(node: string): string {
   return origin + pathname.replace(/\/+$/, "");
 }
 
-function codeOf(cause: unknown): string {
-  const { code, cause: inner } = (cause ?? {}) as { code?: unknown; cause?: unknown };
-  return typeof code === "string" ? code : inner === undefined ? "" : codeOf(inner);
-}
-
-function lostAt({ node, control }: Attempt, thrown: unknown): AyderError {
+function lostAt({ node, control, isSent }: Attempt, thrown: unknown): AyderError {
   const cause: unknown = control.signal.aborted ? control.signal.reason : thrown;
-  const code = codeOf(cause);
-  const outcome = NOT_SENT.test(code) || UNTRUSTED.test(code) ? "not_written" : "unknown";
-  const why = cause instanceof Error ? cause.message : String(cause);
-  return new AyderError("unreachable", `No reply from ${node}: ${why}`, {
-    reply: { outcome },
+  const mayHaveArrived = isSent && !NOT_SENT.test(codeOf(cause)) && !isUntrusted(cause);
+  const what = isSent ? `No reply from ${node}` : "No token from the token function";
+  return new AyderError("unreachable", `${what}: ${causeOf(cause)}`, {
+    reply: { outcome: mayHaveArrived ? "unknown" : "not_written" },
     cause,
   });
 }

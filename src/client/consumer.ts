@@ -1,15 +1,19 @@
 // A member of a consumer group: reads pages of the partitions that it holds, and commits each page in one transaction with what
-// its handler did.
+// its handler did. A record that fails holds back only its own partition.
 
 import type { Cluster } from "./cluster.ts";
-import { AyderError } from "./errors.ts";
-import { Message, type WireMessage } from "./messages.ts";
-import { store, Transaction } from "./transaction.ts";
-import { pause, randomName } from "./waiting.ts";
+import { AyderError, isTransient, stopped, timedOut } from "./errors.ts";
+import type { Position } from "./groups.ts";
+import { Member, type Page } from "./member.ts";
+import { Message } from "./messages.ts";
+import { checkMs, optionCheck, type StopOptions } from "./options.ts";
+import { backoffMs, type Part, Suspects, without } from "./suspects.ts";
+import { Transaction } from "./transaction.ts";
+import { after, afterUnless, onAbort, orAbort, pause } from "./waiting.ts";
 
 /**
- * Processes one page. If it throws, nothing is stored and the page comes again.
- * @param signal Aborted when another member may get the page. Nothing of `txn` is stored then.
+ * Processes one page. If it throws, nothing is stored and the records come again, in smaller pages.
+ * @param signal Aborted when another member may get the page, or the time is over. Nothing of `txn` is stored then.
  */
 export type PageHandler = (
   messages: readonly Message[],
@@ -17,46 +21,85 @@ export type PageHandler = (
   signal: AbortSignal,
 ) => unknown;
 
+/** A record that has failed in a page of its own. */
+export interface BadRecord {
+  readonly message: Message;
+  /** How often it has failed alone in this consumer, now included. */
+  readonly attempt: number;
+  /** `held`: its partition waits, and it comes again. Otherwise the group has gone past it. */
+  readonly outcome: "held" | "skipped" | "dead";
+}
+
 /** How a consumer reads. */
 export interface ConsumeOptions {
   /** The most messages of one page. Default: 100. */
   readonly limit?: number | undefined;
   /** After so long without a sign of life, other members get its partitions. Use the same in all members. Default: 10,000. */
   readonly sessionMs?: number | undefined;
-  /** Gets what the handler throws and what the cluster refuses. The consumer goes on. Default: `console.error`. */
-  readonly onError?: ((error: unknown) => void) | undefined;
+  /** Where a new group begins. Default: `earliest`. */
+  readonly from?: "earliest" | "latest" | Date | undefined;
+  /** A handler that takes longer is aborted, and has failed. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+  /** A record that has failed alone so often is given up. Default: never, or 5 with `deadLetter`. */
+  readonly maxAttempts?: number | undefined;
+  /** The topic for records that are given up. Without one they are skipped. */
+  readonly deadLetter?: string | undefined;
+  /** Gets what the handler throws and what the cluster refuses. The consumer goes on, unless this throws. Default: `console.error`. */
+  readonly onError?: ((error: unknown, bad?: BadRecord) => void) | undefined;
 }
 
-interface Page {
-  readonly messages: readonly WireMessage[];
-  readonly commit: Readonly<Record<string, number>>;
-  readonly generation?: number;
-  readonly partitions: readonly number[];
+const checkConsume = optionCheck<ConsumeOptions>("consume", {
+  limit: 1,
+  sessionMs: 1,
+  from: 1,
+  timeoutMs: 1,
+  maxAttempts: 1,
+  deadLetter: 1,
+  onError: 1,
+});
+
+/** A call of `seek` that waits for its turn. */
+interface Seek {
+  readonly partition: number;
+  readonly to: Position;
+  readonly settle: (outcome: Promise<void>) => void;
 }
 
 const WAIT_MS = 20_000;
+/** The length of a poll while a seek waits for its partition. */
+const SEEK_WAIT_MS = 100;
 const SESSION_MS = 10_000;
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 5000;
-/** A member that cannot say goodbye in this time is left to time out. */
-const LEAVE_MS = 2000;
+const LIMIT = 100;
+const ATTEMPTS = 5;
+/** A page that was halved doubles again after so many commits. */
+const REGROW_COMMITS = 64;
+/** A lost page or a refused commit is normal once, as when a topic is created anew, but not so many times in a row. */
+const SETBACKS_MAX = 3;
+const ALL_PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
 
 /** A running consumer. */
 export class Consumer {
   /** Resolves when the consumer has stopped. Rejects when it cannot go on, as with a token that is not valid. */
   readonly done: Promise<void>;
-  readonly #cluster: Cluster;
-  readonly #topic: string;
-  readonly #group: string;
+  readonly #member: Member;
   readonly #handler: PageHandler;
-  readonly #limit: number;
-  readonly #sessionMs: number;
-  readonly #onError: (error: unknown) => void;
+  readonly #options: ConsumeOptions;
+  readonly #attemptsMax: number;
+  readonly #suspects = new Suspects();
+  readonly #paused = new Set<number>();
+  readonly #seeks = new Set<Seek>();
   readonly #stopping = new AbortController();
-  #member = randomName();
-  /** The partitions of the last page, and until when they are certainly this member's. */
-  #held: readonly number[] = [];
-  #heldUntilMs = 0;
+  /** Aborted when the time of a stop is over. */
+  readonly #abandoning = new AbortController();
+  /** Ends the poll under way, which does not know of a later `resume`, `seek` or `stop`. */
+  #polling = new AbortController();
+  /** Where the group begins, until that is settled. */
+  #from: Position | undefined;
+  #limit: number;
+  #commits = 0;
+  /** Failures in a row that are no record's fault, and how many of them no outage explains. */
+  #failures = 0;
+  #setbacks = 0;
 
   constructor(
     cluster: Cluster,
@@ -65,135 +108,276 @@ export class Consumer {
     handler: PageHandler,
     options: ConsumeOptions = {},
   ) {
-    this.#cluster = cluster;
-    this.#topic = topic;
-    this.#group = group;
+    checkConsume(options, cluster.warn);
+    checkMs("timeoutMs", options.timeoutMs);
+    const {
+      from = "earliest",
+      deadLetter,
+      maxAttempts = deadLetter === undefined ? Infinity : ATTEMPTS,
+    } = options;
+    if (!(maxAttempts >= 1)) throw new TypeError("maxAttempts must be at least 1");
+    if (deadLetter === topic) throw new TypeError("deadLetter must be another topic");
+    this.#member = new Member(cluster, topic, group, options.sessionMs ?? SESSION_MS);
     this.#handler = handler;
-    this.#limit = options.limit ?? 100;
-    this.#sessionMs = options.sessionMs ?? SESSION_MS;
-    // biome-ignore lint/suspicious/noConsole: a library has no other place for an error that nobody awaits.
-    this.#onError = options.onError ?? ((error) => console.error(error));
+    this.#options = options;
+    this.#attemptsMax = maxAttempts;
+    this.#from = from === "earliest" ? undefined : from;
+    this.#limit = options.limit ?? LIMIT;
     this.done = this.#run();
   }
 
-  /** Finishes the page in hand, and leaves the group so that others get its partitions at once. */
-  stop(): Promise<void> {
+  /** Finishes the page in hand, and leaves the group so that others get its partitions at once. A handler must not await it. */
+  stop(options?: StopOptions): Promise<void> {
+    checkMs("timeoutMs", options?.timeoutMs);
     this.#stopping.abort();
+    this.#polling.abort();
+    afterUnless(this.done, options?.timeoutMs, () => this.#abandoning.abort(stopped()));
     return this.done;
   }
 
-  get #names(): string {
-    return `${encodeURIComponent(this.#topic)}/${encodeURIComponent(this.#group)}`;
+  /** Hands out no further page of these partitions, or of any. The consumer keeps them. */
+  pause(partitions: readonly number[] = ALL_PARTITIONS): void {
+    partitions.forEach(checkPartition);
+    for (const partition of partitions) this.#paused.add(partition);
+  }
+
+  /** Ends the pause of these partitions, or of all. */
+  resume(partitions: readonly number[] = ALL_PARTITIONS): void {
+    if (partitions.filter((partition) => this.#paused.delete(partition)).length > 0)
+      this.#polling.abort();
+  }
+
+  /**
+   * Sets where the group continues in a partition, after the page in hand; so a handler must not await it.
+   * Rejects with `partition_reassigned` unless this consumer holds the partition within the client's `timeoutMs`.
+   */
+  seek(partition: number, to: Position): Promise<void> {
+    return new Promise((resolve) => {
+      checkPartition(partition);
+      if (this.#stopping.signal.aborted) throw notHeld(partition);
+      const settle: Seek["settle"] = (outcome) => {
+        clearTimeout(late);
+        this.#seeks.delete(seek);
+        resolve(outcome);
+      };
+      const seek = { partition, to, settle };
+      const late = after(this.#member.cluster.timeoutMs, () =>
+        settle(Promise.reject(notHeld(partition))),
+      );
+      this.#seeks.add(seek);
+      this.#polling.abort();
+    });
   }
 
   async #run(): Promise<void> {
     const { signal } = this.#stopping;
-    let failures = 0;
     try {
       while (!signal.aborted) {
+        const failures = this.#failures;
         const page = await this.#fetch();
-        failures = page !== undefined && (await this.#process(page)) ? 0 : failures + 1;
-        if (failures > 0)
-          await pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** (failures - 1)), signal);
+        if (page !== undefined) await this.#take(page);
+        if (this.#failures > failures) await pause(backoffMs(this.#failures), signal);
       }
     } finally {
-      await this.#leave();
+      this.#stopping.abort();
+      for (const { partition, settle } of this.#seeks) settle(Promise.reject(notHeld(partition)));
+      await this.#member.leave();
     }
+  }
+
+  /** The partitions that must not be read now. */
+  #unwanted(): Set<number> {
+    const sought = Array.from(this.#seeks, ({ partition }) => partition);
+    return new Set([...this.#paused, ...this.#suspects.heldBack().keys(), ...sought]);
   }
 
   /** The next page; undefined when there is none now. Throws when there never will be. */
   async #fetch(): Promise<Page | undefined> {
-    const { signal } = this.#stopping;
-    // A new leader gives these to others only when their holder has said that it is done with them.
-    const held = (performance.now() < this.#heldUntilMs && this.#held.join()) || "none";
-    const query = `member=${this.#member}&session_ms=${this.#sessionMs}&held=${held}&limit=${this.#limit}&wait_ms=${WAIT_MS}&encoding=b64`;
+    if (this.#polling.signal.aborted) this.#polling = new AbortController();
+    const { signal } = this.#polling;
     try {
-      const page = await this.#cluster.json<Page>({
-        path: `/broker/consume/${this.#names}?${query}`,
-        waitMs: WAIT_MS,
-        signal,
-      });
-      if (page.generation === undefined)
-        throw new AyderError("upgrade_pending", "The node's version has no members of groups");
-      this.#held = page.partitions;
-      this.#heldUntilMs = performance.now() + this.#sessionMs;
+      if (this.#from !== undefined) await this.#member.begin(this.#from, signal);
+      this.#from = undefined;
+      const waitMs = Math.min(
+        this.#seeks.size > 0 ? SEEK_WAIT_MS : WAIT_MS,
+        ...this.#suspects.heldBack().values(),
+      );
+      const unwanted = this.#unwanted();
+      const page = await this.#member.fetch(this.#limit, unwanted, Math.ceil(waitMs), signal);
+      // A node of version 0.3.0 ignores `paused`, and answers at once.
+      if (page.messages.some(({ partition }) => unwanted.has(partition)))
+        await pause(backoffMs(1), signal);
       return page;
     } catch (error) {
       if (signal.aborted) return undefined;
-      if (!(error instanceof AyderError && (error.isPassing || error.status >= 500))) throw error;
-      this.#onError(error);
+      if (!isTransient(error)) throw error;
+      this.#failures += 1;
+      this.#report(error);
       return undefined;
     }
   }
 
-  /** Hands a page to the handler, and commits it. False: it has failed, and the next attempt should wait. */
-  async #process({ messages, commit: offsets, generation = 0 }: Page): Promise<boolean> {
-    if (messages.length === 0) return true;
-    const txn = new Transaction();
+  /** Does a seek that is due, or else processes the page. */
+  async #take(page: Page): Promise<void> {
+    const seek = [...this.#seeks].find(({ partition }) => page.partitions.includes(partition));
+    if (seek !== undefined) {
+      const moved = this.#member.seek(seek.partition, seek.to, this.#abandoning.signal);
+      seek.settle(moved);
+      this.#suspects.forget(seek.partition);
+      return moved.catch(() => undefined);
+    }
+    if (page.messages.length === 0 && this.#setbacks === 0) this.#failures = 0;
     const [lost, over] = [new AbortController(), new AbortController()];
-    const keeping = this.#keep(generation, lost, over.signal);
+    const keeping = this.#member.keep(lost, over.signal);
     try {
-      await this.#handler(
-        messages.map((wire) => new Message(wire)),
-        txn,
-        lost.signal,
-      );
-      if (lost.signal.aborted) return true;
-      txn.commit({
-        topic: this.#topic,
-        group: this.#group,
-        offsets,
-        member: this.#member,
-        generation,
-      });
-      await store(this.#cluster, txn);
-      return true;
-    } catch (error) {
-      const refusal = error instanceof AyderError ? error : undefined;
-      if (refusal?.isOutcomeUnknown === true) await this.#becomeAnother();
-      if (lost.signal.aborted || refusal?.code === "partition_reassigned") return true;
-      this.#onError(error);
-      return false;
+      for (const whole of this.#suspects.split(page)) {
+        const part = without(whole, this.#unwanted());
+        // A page without messages can have offsets, of records that no reader gets.
+        if (Object.keys(part.commit).length === 0) continue;
+        if (!(await this.#process(part, lost.signal)) || this.#stopping.signal.aborted) return;
+      }
     } finally {
       over.abort();
       await keeping;
     }
   }
 
-  /** Keeps the session alive until `over`. Aborts `lost` once it may have ended, by this program's own clock. */
-  async #keep(generation: number, lost: AbortController, over: AbortSignal): Promise<void> {
-    const path = `/broker/groups/${this.#names}/members/${this.#member}?generation=${generation}`;
-    for (;;) {
-      await pause(this.#sessionMs / 4, over);
-      if (over.aborted) return;
-      const sentMs = performance.now();
-      try {
-        const timeoutMs = this.#heldUntilMs - sentMs;
-        await this.#cluster.text({
-          method: "PUT",
-          path,
-          isRepeatable: true,
-          timeoutMs,
-          signal: over,
-        });
-        this.#heldUntilMs = sentMs + this.#sessionMs;
-      } catch (error) {
-        if (!over.aborted) lost.abort(error);
-        return;
-      }
+  /** Hands a part to the handler, and commits it. False: the rest of the page must be read again. */
+  async #process(part: Part, lost: AbortSignal): Promise<boolean> {
+    const txn = new Transaction(this.#member.cluster.warn);
+    const failure = await this.#handle(part, txn, lost);
+    const { signal } = this.#abandoning;
+    if (signal.aborted) return false;
+    if (lost.aborted) return this.#setBack(lost.reason, true);
+    if (failure !== undefined) return this.#blame(part, failure.error);
+    const { isBare } = txn;
+    try {
+      await this.#member.commit(txn, part, signal);
+    } catch (error) {
+      if (signal.aborted) return false;
+      if (!isRefusalOfContent(error) || isBare) return this.#setBack(error);
+      if (!isRefusalOfSize(error) || part.messages.length < 2) return this.#blame(part, error);
+      [this.#limit, this.#commits] = [part.messages.length >> 1, 0];
+      return false;
+    }
+    this.#passed(part);
+    return true;
+  }
+
+  /** Runs the handler until it ends or its time is over. Returns its failure. */
+  async #handle(
+    { messages }: Part,
+    txn: Transaction,
+    lost: AbortSignal,
+  ): Promise<{ readonly error: unknown } | undefined> {
+    if (messages.length === 0) return undefined;
+    const { timeoutMs } = this.#options;
+    const [told, cut] = [new AbortController(), new AbortController()];
+    const late =
+      timeoutMs === undefined ? undefined : after(timeoutMs, () => cut.abort(timedOut(timeoutMs)));
+    const forget = [
+      relay(this.#abandoning.signal, cut),
+      relay(cut.signal, told),
+      relay(lost, told),
+    ];
+    try {
+      const page = messages.map((wire) => new Message(wire));
+      await orAbort(this.#handler(page, txn, told.signal), cut.signal);
+      // A handler may return because it was aborted.
+      cut.signal.throwIfAborted();
+      return undefined;
+    } catch (error) {
+      return { error };
+    } finally {
+      clearTimeout(late);
+      for (const end of forget) end();
     }
   }
 
-  /** A commit that is still under way must not pass after the page was read again, so its member leaves. */
-  async #becomeAnother(): Promise<void> {
-    await this.#leave();
-    this.#member = randomName();
+  #passed(part: Part): void {
+    this.#suspects.passed(part);
+    [this.#failures, this.#setbacks] = [0, 0];
+    if (++this.#commits % REGROW_COMMITS === 0)
+      this.#limit = Math.min(2 * this.#limit, this.#options.limit ?? LIMIT);
   }
 
-  async #leave(): Promise<void> {
-    // A consume that was given up can reach the leader after this, and would hold its partitions for a whole session.
-    const path = `/broker/groups/${this.#names}/members/${this.#member}?final=1`;
-    const call = { method: "DELETE", path, isRepeatable: true, timeoutMs: LEAVE_MS };
-    await this.#cluster.text(call).catch(() => undefined);
+  /** Holds back the partitions of a part that has failed, and gives up a record that has failed too often. */
+  async #blame(part: Part, error: unknown): Promise<boolean> {
+    const attempt = this.#suspects.failed(part);
+    const [wire] = part.messages;
+    if (attempt === 0 || wire === undefined) {
+      this.#report(error);
+      return true;
+    }
+    // One record was too large, not the page.
+    if (isRefusalOfSize(error)) this.#limit = this.#options.limit ?? LIMIT;
+    const bad = { message: new Message(wire), attempt, outcome: "held" } as const;
+    if (attempt < this.#attemptsMax) {
+      this.#report(error, bad);
+      return true;
+    }
+    const { deadLetter } = this.#options;
+    const { signal } = this.#abandoning;
+    try {
+      await (deadLetter === undefined
+        ? this.#member.commit(new Transaction(this.#member.cluster.warn), part, signal)
+        : this.#member.bury(part, deadLetter, bad.message, attempt, error, signal));
+    } catch (refusal) {
+      this.#report(error, bad);
+      this.#report(refusal, bad);
+      return false;
+    }
+    this.#passed(part);
+    this.#report(error, { ...bad, outcome: deadLetter === undefined ? "skipped" : "dead" });
+    return true;
+  }
+
+  /** Notes a failure that is no record's fault. Throws a refusal that does not pass. */
+  #setBack(
+    error: unknown,
+    isLost = error instanceof AyderError && error.code === "partition_reassigned",
+  ): false {
+    const isLasting = (isLost || !isTransient(error)) && ++this.#setbacks >= SETBACKS_MAX;
+    if (isLost && !isLasting) return false;
+    if (isLasting && !isLost) throw error;
+    this.#failures += 1;
+    this.#report(error);
+    return false;
+  }
+
+  #report(error: unknown, bad?: BadRecord): void {
+    const { onError = printer(this.#member.topic) } = this.#options;
+    if (bad === undefined) onError(error);
+    else onError(error, bad);
   }
 }
+
+const printer =
+  (topic: string) =>
+  (error: unknown, bad?: BadRecord): void => {
+    const named =
+      bad && `Record ${topic}/${bad.message.partition}/${bad.message.offset} is ${bad.outcome}:`;
+    // biome-ignore lint/suspicious/noConsole: a library has no other place for an error that nobody awaits.
+    console.error(...(named === undefined ? [] : [named]), error);
+  };
+
+const relay = (signal: AbortSignal, to: AbortController): (() => void) =>
+  onAbort(signal, () => to.abort(signal.reason));
+
+/** Whether the node has refused what the handler added to a transaction, not the commit or the token. */
+const isRefusalOfContent = (error: unknown): boolean =>
+  error instanceof AyderError &&
+  !(isTransient(error) || error.isOutcomeUnknown || error.status === 401) &&
+  error.code !== "partition_reassigned" &&
+  !("commit" in Object(error.reply["failed"]));
+
+const isRefusalOfSize = (error: unknown): boolean =>
+  error instanceof AyderError && error.status === 413 && error.reply["failed"] === undefined;
+
+function checkPartition(partition: number): void {
+  if (!ALL_PARTITIONS.includes(partition))
+    throw new TypeError(`A partition must be a whole number below ${ALL_PARTITIONS.length}`);
+}
+
+const notHeld = (partition: number): AyderError =>
+  new AyderError("partition_reassigned", `The consumer does not hold partition ${partition}`);

@@ -4,9 +4,10 @@ import type { ErrorCode } from "../model/errors.ts";
 
 /**
  * Why a call failed: a code of the HTTP API, or one of the client's own. `unreachable`: no node answered in time.
- * `bad_reply`: something answered that is not a node, such as a proxy.
+ * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`: a handler was aborted.
  */
-export type AyderErrorCode = ErrorCode | "unreachable" | "bad_reply";
+export type AyderErrorCode =
+  ErrorCode | "unreachable" | "bad_reply" | "handler_timeout" | "stopped";
 
 /** A call has failed. */
 export class AyderError extends Error {
@@ -35,6 +36,52 @@ export class AyderError extends Error {
 
   /** Whether the same call may soon succeed. */
   get isPassing(): boolean {
-    return this.code === "unreachable" || [307, 308, 429, 502, 503, 504].includes(this.status);
+    if (this.code === "unreachable") return !isUntrusted(this.cause);
+    return [307, 308, 429, 502, 503, 504].includes(this.status);
   }
 }
+
+/** Whether a loop should go on after this error. An operator can mend a full disk or damaged records while it waits. */
+export const isTransient = (error: unknown): boolean =>
+  error instanceof AyderError && (error.isPassing || error.status >= 500);
+
+/** A `catch` that lets errors with these codes pass as undefined. */
+export const unless =
+  (...codes: readonly AyderErrorCode[]) =>
+  (error: unknown): undefined => {
+    if (!(error instanceof AyderError && codes.includes(error.code))) throw error;
+  };
+
+/** Why a handler is aborted at its time limit. */
+export const timedOut = (limitMs: number): AyderError =>
+  new AyderError("handler_timeout", `The handler has not ended within its limit of ${limitMs} ms`);
+
+/** Why a handler is aborted by `stop`. */
+export const stopped = (): AyderError => new AyderError("stopped", "The time of stop() is over");
+
+/** An error and its causes, the innermost last. */
+function chainOf(error: unknown): { readonly code?: unknown; readonly message?: unknown }[] {
+  const chain = [];
+  // The causes may form a circle.
+  for (
+    let next = error;
+    next !== undefined && next !== null && chain.length < 8;
+    next = Object(next).cause
+  )
+    chain.push(typeof next === "object" ? next : { message: String(next) });
+  return chain;
+}
+
+/** The code that Node or Bun has given an error or one of its causes, such as `ECONNREFUSED`; empty without one. */
+export const codeOf = (error: unknown): string =>
+  String(chainOf(error).find(({ code }) => typeof code === "string")?.code ?? "");
+
+/** The innermost message of an error, with its code. Node's `fetch` itself says only "fetch failed". */
+export function causeOf(error: unknown): string {
+  const text = String(chainOf(error).findLast(({ message }) => message)?.message ?? error);
+  return text.includes(codeOf(error)) ? text : `${text} (${codeOf(error)})`;
+}
+
+/** Whether TLS has failed in a way that another attempt does not mend. */
+export const isUntrusted = (error: unknown): boolean =>
+  /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|WRONG_VERSION_NUMBER/.test(codeOf(error));

@@ -37,6 +37,7 @@ export async function* followEvents(
     const id = lastId();
     // A client that asks for events by name gets no error status from a node that is not ready.
     const headers = { accept: "*/*", ...(id !== undefined && { "last-event-id": id }) };
+    let isOpen = false;
     try {
       const { pieces } = await cluster.open({
         path,
@@ -45,10 +46,13 @@ export async function* followEvents(
         timeoutMs,
         attemptsMax: wasOpen ? undefined : attemptsMax,
       });
-      wasOpen = true;
+      [wasOpen, isOpen] = [true, true];
       yield* eventsOf(pieces);
     } catch (error) {
-      if (!isOver() && !(wasOpen && error instanceof AyderError && error.isPassing)) throw error;
+      if (isOver()) return;
+      if (!(wasOpen && error instanceof AyderError && error.isPassing)) throw error;
+      if (!isOpen)
+        cluster.warn(`The stream ${path} is interrupted, and keeps trying: ${error.message}`);
     }
   }
 }

@@ -4,8 +4,15 @@ import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
 import { bytesOf, Content, contentOf, type Value } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 import { isSegment, queryOf, segmentOf } from "./paths.ts";
-import { type Expiry, store, Transaction, type WriteOptions } from "./transaction.ts";
+import {
+  type Expiry,
+  store,
+  Transaction,
+  WRITE_OPTIONS,
+  type WriteOptions,
+} from "./transaction.ts";
 import { randomName } from "./waiting.ts";
 
 /** A key with its value. */
@@ -66,6 +73,13 @@ interface Place {
 const READ_KEYS_MAX = 100;
 const READ_BYTES_MAX = 12_000;
 
+const checkWrite = optionCheck<KeyWriteOptions & Expiry>("A change of a key", {
+  ...WRITE_OPTIONS,
+  cas: 1,
+  ttlMs: 1,
+});
+const checkWatch = optionCheck<WatchOptions>("keys.watch", { from: 1, signal: 1, timeoutMs: 1 });
+
 /** The keys of a cluster. A read sees every write that was acknowledged before. */
 export class Keys {
   readonly #cluster: Cluster;
@@ -120,7 +134,7 @@ export class Keys {
     const place = keyPlaceOf(key);
     const { cas } = isSegment(place.rest)
       ? await this.#write<{ cas: number }>("PUT", place, options, bytesOf(contentOf(value)))
-      : await this.#transact(key, new Transaction().put(key, value, options), options);
+      : await this.#transact(key, (txn, expiry) => txn.put(key, value, expiry), options);
     return { cas };
   }
 
@@ -129,12 +143,12 @@ export class Keys {
     const place = keyPlaceOf(key);
     if (isSegment(place.rest))
       return (await this.#write<{ deleted: boolean }>("DELETE", place, options)).deleted;
-    return (await this.#transact(key, new Transaction().delete(key), options)).deleted === true;
+    return (await this.#transact(key, (txn) => txn.delete(key), options)).deleted === true;
   }
 
   /** Adds a whole number to a counter, which starts at 0. Resolves to the sum. */
   async add(key: string, by = 1, options: KeyWriteOptions & Expiry = {}): Promise<number> {
-    const { value } = await this.#transact(key, new Transaction().add(key, by, options), options);
+    const { value } = await this.#transact(key, (txn, expiry) => txn.add(key, by, expiry), options);
     return value as number;
   }
 
@@ -161,6 +175,7 @@ export class Keys {
   /** Yields each change of the keys that `list` would yield, once and in order, also across a lost node. */
   async *watch(prefix: string, options: WatchOptions = {}): AsyncGenerator<KeyEvent, void> {
     const place = placeOf(prefix);
+    checkWatch(options, this.#cluster.warn);
     const { from, signal } = options;
     try {
       const first = from === "start" ? (yield* this.#existing(place, options)) + 1 : from;
@@ -211,14 +226,21 @@ export class Keys {
   }
 
   #write<T>(method: string, place: Place, options: KeyWriteOptions & Expiry, body?: Uint8Array) {
+    checkWrite(options, this.#cluster.warn);
     const { cas, ttlMs, idempotencyKey = randomName(), signal, timeoutMs } = options;
     const query = queryOf({ cas, ttl_ms: ttlMs, idempotency_key: idempotencyKey });
     const path = `${place.path}/${segmentOf(place.rest)}${query}`;
-    return this.#cluster.json<T>({ method, path, body, isRepeatable: true, signal, timeoutMs });
+    return this.#cluster.heeding<T>({ method, path, body, isRepeatable: true, signal, timeoutMs });
   }
 
   /** For what no path can say: an addition, and the keys `.` and `..`. */
-  async #transact(key: string, txn: Transaction, options: KeyWriteOptions) {
+  async #transact(
+    key: string,
+    change: (txn: Transaction, expiry: Expiry) => Transaction,
+    options: KeyWriteOptions & Expiry,
+  ) {
+    checkWrite(options, this.#cluster.warn);
+    const txn = change(new Transaction(this.#cluster.warn), { ttlMs: options.ttlMs });
     if (options.cas !== undefined) txn.expect(key, options.cas);
     const [changed] = (await store(this.#cluster, txn, options)).kv;
     if (changed === undefined) throw new AyderError("bad_reply", `The reply lacks the key ${key}`);

@@ -33,12 +33,27 @@ const PIECE_BYTES = 8192;
 /** The bytes or the text that stand for a value. */
 export function contentOf(value: Value): Uint8Array | string {
   if (typeof value === "string" || value instanceof Uint8Array) return value;
-  if (value instanceof ArrayBuffer) return new Uint8Array(value);
   if (ArrayBuffer.isView(value))
     return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   const json = JSON.stringify(value) as string | undefined;
+  // `instanceof` would miss a buffer of another realm, as under Jest.
+  if (json === "{}" && kindOf(value) === "ArrayBuffer") return new Uint8Array(value as ArrayBuffer);
   if (json === undefined) throw new TypeError("A value must be bytes, a text or JSON");
+  if (json === "null" && typeof value === "number")
+    throw new TypeError(`JSON cannot hold ${value}`);
+  // A replacer is slow, so it runs only if something may be lost.
+  if (json.includes("{}")) JSON.stringify(value, (_, part) => refuseOpaque(part));
   return json;
+}
+
+const kindOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
+
+/** Returns its argument, unless that is an object whose content JSON would drop, such as a Map or a Promise. */
+export function refuseOpaque<T>(value: T): T {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
+  const kind = kindOf(value);
+  if (kind === "Object" || kind === "Array" || JSON.stringify(value) !== "{}") return value;
+  throw new TypeError(`JSON would store this ${kind} as {}: convert it first`);
 }
 
 /** The JSON member that carries a content unchanged: `name` for a text, `name_b64` for bytes. */

@@ -3,17 +3,21 @@
 
 export { Ayder, type AyderOptions } from "./ayder.ts";
 export { type Call, type CallOptions, Cluster, type ClusterOptions } from "./cluster.ts";
-export type { ConsumeOptions, Consumer, PageHandler } from "./consumer.ts";
+export type { BadRecord, ConsumeOptions, Consumer, PageHandler } from "./consumer.ts";
 export { AyderError, type AyderErrorCode } from "./errors.ts";
 export type { StreamOptions } from "./events.ts";
 export { followEvents } from "./events.ts";
+export type { GroupStatus, Groups, Position } from "./groups.ts";
 export type { Job } from "./job.ts";
 export type { Entry, KeyEvent, Keys, KeyWriteOptions, WatchOptions } from "./keys.ts";
 export { Content, type Header, Message, type Value, type WireMessage } from "./messages.ts";
+export type { StopOptions } from "./options.ts";
 export type { Produced, ProduceOptions } from "./producer.ts";
 export type { JobOutcome, QueueSettings } from "./queue.ts";
+export type { DiscardOptions, KeyOptions, QueueStatus, Queues, RedriveOptions } from "./queues.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";
 export type { TailOptions } from "./tail.ts";
+export type { TokenOptions, Tokens } from "./tokens.ts";
 export type { Topic, TopicOptions, Topics } from "./topics.ts";
 export type {
   Commit,

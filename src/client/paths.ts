@@ -18,3 +18,7 @@ export function queryOf(parameters: Readonly<Record<string, string | number | un
   );
   return `?${pairs.join("&")}`;
 }
+
+/** The path of a consumer group or work queue. */
+export const groupPathOf = (topic: string, group: string): string =>
+  `/broker/groups/${encodeURIComponent(topic)}/${encodeURIComponent(group)}`;

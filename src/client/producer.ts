@@ -1,15 +1,28 @@
 // Sends the records that wait at the same time in one request. A topic has one request under way at a time, and that request is
 // repeated unchanged under one idempotency key. So records are stored once and in order, also across a change of leader.
 
-import type { Cluster } from "./cluster.ts";
+import { Backlog } from "./backlog.ts";
+import { type Cluster, retryAfterMs } from "./cluster.ts";
 import { AyderError, type AyderErrorCode } from "./errors.ts";
 import type { Value } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 import { segmentOf } from "./paths.ts";
-import { type RecordOptions, type WriteOptions, wireRecord } from "./transaction.ts";
-import { after, onAbort, randomName } from "./waiting.ts";
+import {
+  RECORD_OPTIONS,
+  type RecordOptions,
+  WRITE_OPTIONS,
+  type WriteOptions,
+  wireRecord,
+} from "./transaction.ts";
+import { after, onAbort, pause, randomName } from "./waiting.ts";
 
 /** What `produce` can be given. */
 export interface ProduceOptions extends RecordOptions, WriteOptions {}
+
+const checkProduce = optionCheck<ProduceOptions>("produce", {
+  ...RECORD_OPTIONS,
+  ...WRITE_OPTIONS,
+});
 
 /** Where a record is stored. */
 export interface Produced {
@@ -22,6 +35,8 @@ export interface Produced {
 /** A call of `produce`. */
 interface Pending {
   readonly json: string;
+  /** Its number in the backlog. */
+  readonly number: number;
   readonly hasKey: boolean;
   readonly endMs: number;
   readonly resolve: (produced: Produced) => void;
@@ -45,8 +60,7 @@ interface Shared {
   /** The topics that have refused an idempotency key. */
   readonly rockets: Set<string>;
   readonly nextKey: () => string;
-  /** The size of all calls that are not settled. */
-  bytes: number;
+  readonly backlog: Backlog;
 }
 
 const BATCH_RECORDS_MAX = 1000;
@@ -57,18 +71,21 @@ const QUEUE_BYTES_MAX = 64 << 20;
 const CALL_BYTES = 256;
 /** A caller that has got its result comes back within so many microtasks, through several async functions. */
 const QUIET_TICKS = 12;
+/** The pause before the rest of a batch is sent again, and the time that a call must have left after it. */
+const RESEND_MS = 100;
 
 /** The calls of `produce` of one client. */
 export class Producer {
+  readonly backlog: Backlog;
   readonly #shared: Shared;
-  readonly #queueBytesMax: number;
   readonly #lanes = new Map<string, Lane>();
 
   constructor(cluster: Cluster, queueBytesMax = QUEUE_BYTES_MAX) {
     const name = randomName();
     let count = 0;
-    this.#shared = { cluster, rockets: new Set(), nextKey: () => `${name}-${++count}`, bytes: 0 };
-    this.#queueBytesMax = queueBytesMax;
+    const backlog = new Backlog(queueBytesMax);
+    this.backlog = backlog;
+    this.#shared = { cluster, rockets: new Set(), nextKey: () => `${name}-${++count}`, backlog };
   }
 
   /** Resolves when the record is durable. */
@@ -76,14 +93,16 @@ export class Producer {
     return new Promise((resolve, reject) => {
       const { signal, idempotencyKey, timeoutMs = this.#shared.cluster.timeoutMs } = options;
       signal?.throwIfAborted();
-      if (this.#shared.bytes >= this.#queueBytesMax) throw queueFull(this.#queueBytesMax);
+      checkProduce(options, this.#shared.cluster.warn);
+      if (this.backlog.isFull) throw queueFull(this.backlog.bytesMax);
       const record = wireRecord(value, options);
       const hasKey = idempotencyKey !== undefined;
       const json = JSON.stringify(hasKey ? { ...record, idempotency_key: idempotencyKey } : record);
       const endMs = performance.now() + timeoutMs;
       const lane = this.#lanes.get(topic) ?? this.#open(topic);
+      const number = this.backlog.add(json.length + CALL_BYTES);
       lane.add(
-        { json, hasKey, endMs, resolve, reject, forgetSignal: undefined, state: "queued" },
+        { json, number, hasKey, endMs, resolve, reject, forgetSignal: undefined, state: "queued" },
         signal,
       );
     });
@@ -117,7 +136,6 @@ class Lane {
   }
 
   add(call: Pending, signal: AbortSignal | undefined): void {
-    this.#shared.bytes += call.json.length + CALL_BYTES;
     this.#queue.push(call);
     if (call.endMs < this.#timerMs) this.#wakeAt(call.endMs);
     if (signal === undefined) return;
@@ -159,11 +177,14 @@ class Lane {
     if (batch.length === 0) return;
     const { rockets } = this.#shared;
     const isKeyed = !rockets.has(this.#topic);
+    let isInDoubt = false;
     try {
-      const { results, synced } = await this.#post(batch, isKeyed);
+      const { results, synced } = await this.#post(batch, isKeyed, () => {
+        isInDoubt = true;
+      });
       // The topic was created anew in another mode.
       if (synced === true) rockets.delete(this.#topic);
-      for (const [at, call] of batch.entries()) this.#finish(call, results[at]);
+      for (const [at, call] of batch.entries()) this.#finish(call, results[at], isInDoubt);
     } catch (error) {
       for (const call of batch) if (call.state === "sent") call.state = "queued";
       this.#sentCount = 0;
@@ -174,34 +195,49 @@ class Lane {
         // One record must not fail the calls that happen to travel with it.
         await this.#send(batch.slice(0, batch.length >> 1));
         await this.#send(batch.slice(batch.length >> 1));
-      } else for (const call of batch) if (this.#settle(call)) call.reject(error);
+      } else if (error instanceof AyderError && error.isPassing && !error.isOutcomeUnknown) {
+        // Nothing is stored, and a deadline is near. The calls that have time left go on in a request without the others.
+        const pauseMs = error.code === "rate_limited" ? retryAfterMs(error) : RESEND_MS;
+        const neededMs = performance.now() + pauseMs + RESEND_MS;
+        for (const call of [...batch, ...this.#queue])
+          if (call.endMs < neededMs) this.#giveUp(call, error);
+        if (batch.some(({ state }) => state !== "settled")) await pause(pauseMs);
+        await this.#send(batch);
+      } else for (const call of batch) this.#giveUp(call, error);
     }
   }
 
-  #post(batch: readonly Pending[], isKeyed: boolean): Promise<BatchReply> {
-    let [records, endMs] = ["", 0];
+  #post(batch: readonly Pending[], isKeyed: boolean, onDoubt: () => void): Promise<BatchReply> {
+    let [records, endMs, firstEndMs] = ["", 0, Infinity];
     for (const call of batch) {
       call.state = "sent";
       records += records === "" ? call.json : `,${call.json}`;
       endMs = Math.max(endMs, call.endMs);
+      firstEndMs = Math.min(firstEndMs, call.endMs);
     }
     this.#sentCount = batch.length;
     if (this.#request.signal.aborted) this.#request = new AbortController();
-    return this.#shared.cluster.json({
+    return this.#shared.cluster.heeding({
       path: isKeyed ? `${this.#path}?idempotency_key=${this.#shared.nextKey()}` : this.#path,
       body: `{"records":[${records}]}`,
       isRepeatable: isKeyed,
       timeoutMs: endMs - performance.now(),
+      unsentMs: firstEndMs - performance.now(),
+      onDoubt,
       signal: this.#request.signal,
     });
   }
 
-  #finish(call: Pending, result: BatchResult | undefined): void {
+  #finish(call: Pending, result: BatchResult | undefined, isInDoubt: boolean): void {
     if (!this.#settle(call)) return;
     if (result === undefined)
       call.reject(new AyderError("bad_reply", "The reply lacks a result", outcome("unknown")));
     else if ("error" in result)
-      call.reject(new AyderError(result.error, result.message, { reply: result }));
+      call.reject(
+        new AyderError(result.error, result.message, {
+          reply: isInDoubt ? { ...result, outcome: "unknown" } : result,
+        }),
+      );
     else {
       // Without a key of the caller, only the client's own repeat can be a duplicate.
       const duplicate = call.hasKey && result.duplicate === true;
@@ -215,7 +251,7 @@ class Lane {
     if (call.state === "sent") this.#sentCount--;
     call.state = "settled";
     call.forgetSignal?.();
-    this.#shared.bytes -= call.json.length + CALL_BYTES;
+    this.#shared.backlog.remove(call.number, call.json.length + CALL_BYTES);
     return true;
   }
 
@@ -266,7 +302,11 @@ const late = ({ state }: Pending): AyderError =>
   );
 
 const queueFull = (bytesMax: number): AyderError =>
-  new AyderError("overloaded", `The records that wait fill queueBytesMax, ${bytesMax} bytes`, {
-    status: 503,
-    ...outcome("not_written"),
-  });
+  new AyderError(
+    "overloaded",
+    `The records that wait fill queueBytesMax, ${bytesMax} bytes: await ready() between calls`,
+    {
+      status: 503,
+      ...outcome("not_written"),
+    },
+  );

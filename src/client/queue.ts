@@ -1,8 +1,9 @@
 // The calls that a worker makes to its work queue.
 
-import type { Cluster } from "./cluster.ts";
-import { AyderError } from "./errors.ts";
+import type { CallOptions, Cluster } from "./cluster.ts";
+import { unless } from "./errors.ts";
 import type { Hold, Verdict, WireJob } from "./job.ts";
+import { groupPathOf } from "./paths.ts";
 
 /** The settings of a work queue. One that is left out keeps its value, or gets the node's default. */
 export interface QueueSettings {
@@ -18,6 +19,10 @@ export interface QueueSettings {
   readonly retain?: boolean | undefined;
   /** Where a new queue begins. */
   readonly from?: "earliest" | "latest" | undefined;
+  /** An attempt ends after this time, in every worker. `null`: no limit. */
+  readonly timeoutMs?: number | null | undefined;
+  /** All workers together get at most `max` jobs in any `perMs`. `null`: no limit. */
+  readonly rate?: { readonly max: number; readonly perMs: number } | null | undefined;
 }
 
 /** What the node has made of a settlement. `expired`: the lease was over, and nothing was changed. */
@@ -48,33 +53,40 @@ export class Queue {
   }
 
   /** Reads the queue's terms. Creates the queue and its topic if they are missing, unless `settings` is false. */
-  async open(settings: QueueSettings | false | undefined, signal: AbortSignal): Promise<Terms> {
-    const path = `/broker/groups/${encodeURIComponent(this.topic)}/${encodeURIComponent(this.group)}`;
+  async open(
+    settings: QueueSettings | false | undefined,
+    options: CallOptions = {},
+  ): Promise<Terms> {
+    const path = groupPathOf(this.topic, this.group);
     if (settings === undefined || settings === false) {
       const found = await this.cluster
-        .json<Partial<Terms>>({ path, signal })
+        .json<Partial<Terms>>({ ...options, path })
         .catch(unless("not_found", "topic_not_found"));
       if (found?.lease_ms !== undefined) return found as Terms;
     }
     if (settings === false) {
       // A follower may not know a new queue yet. This route goes to the leader, which names what is missing.
-      await this.cluster.text({ path: `${path}/leases?limit=1`, signal });
-      return this.cluster.json({ path, signal });
+      await this.cluster.text({ ...options, path: `${path}/leases?limit=1` });
+      return this.cluster.json({ ...options, path });
     }
-    const { leaseMs, maxAttempts, backoffMs, deadLetter, ...others } = settings ?? {};
+    const { leaseMs, maxAttempts, backoffMs, deadLetter, timeoutMs, rate, ...others } =
+      settings ?? {};
     const body = JSON.stringify({
-      ...others,
       mode: "queue",
       lease_ms: leaseMs,
       max_attempts: maxAttempts,
       backoff_ms: backoffMs,
       dead_letter: deadLetter,
+      timeout_ms: timeoutMs,
+      rate: rate && { max: rate.max, per_ms: rate.perMs },
+      // The node warns of those that it does not know.
+      ...others,
     });
     const set = () =>
-      this.cluster.json<Terms>({ method: "PUT", path, body, signal, isRepeatable: true });
+      this.cluster.heeding<Terms>({ ...options, method: "PUT", path, body, isRepeatable: true });
     const terms = await set().catch(unless("topic_not_found"));
     if (terms !== undefined) return terms;
-    await this.#post("topics", { name: this.topic }, { signal }).catch(unless("topic_exists"));
+    await this.#post("topics", { name: this.topic }, options).catch(unless("topic_exists"));
     return set();
   }
 
@@ -90,7 +102,12 @@ export class Queue {
   }
 
   /** Settles jobs by their verdicts, and extends the leases of others. */
-  async settle(ended: readonly Hold[], due: readonly Hold[], leaseMs: number): Promise<Results> {
+  async settle(
+    ended: readonly Hold[],
+    due: readonly Hold[],
+    leaseMs: number,
+    signal: AbortSignal,
+  ): Promise<Results> {
     const of = (kind: Verdict["kind"]) => ended.filter(({ verdict }) => verdict?.kind === kind);
     const named = ({ job }: Hold) => job.lease;
     const explained = ({ job: { lease }, verdict }: Hold) => ({
@@ -98,15 +115,19 @@ export class Queue {
       reason: verdict?.reason,
       delay_ms: verdict?.delayMs,
     });
-    const reply = await this.#post<{ readonly results: Results }>("settle", {
-      topic: this.topic,
-      group: this.group,
-      ack: of("ack").map(named),
-      retry: of("retry").map(explained),
-      release: of("release").map(named),
-      reject: of("reject").map(explained),
-      extend: due.map(({ job: { lease } }) => ({ lease, lease_ms: leaseMs })),
-    });
+    const reply = await this.#post<{ readonly results: Results }>(
+      "settle",
+      {
+        topic: this.topic,
+        group: this.group,
+        ack: of("ack").map(named),
+        retry: of("retry").map(explained),
+        release: of("release").map(named),
+        reject: of("reject").map(explained),
+        extend: due.map(({ job: { lease } }) => ({ lease, lease_ms: leaseMs })),
+      },
+      { signal },
+    );
     return reply.results;
   }
 
@@ -122,10 +143,3 @@ interface LeaseRequest {
   readonly leaseMs: number;
   readonly waitMs: number;
 }
-
-/** A `catch` that lets errors with these codes pass as undefined. */
-const unless =
-  (...codes: readonly AyderError["code"][]) =>
-  (error: unknown): undefined => {
-    if (!(error instanceof AyderError && codes.includes(error.code))) throw error;
-  };

@@ -4,6 +4,17 @@
 /** Asks a node for its health. Resolves when it answers anything, and rejects when the signal is aborted. */
 type Probe = (signal: AbortSignal) => Promise<unknown>;
 
+/**
+ * The options that keep a probe from waiting behind the requests that it watches. A browser opens six connections to a node, but
+ * counts those with and without credentials apart (Fetch Standard, "Connections"). Requests have them only at the page's origin.
+ */
+export function ownConnection(node: string): RequestInit {
+  const { location } = globalThis as { location?: { readonly origin: string } };
+  if (location === undefined) return {};
+  const isOwn = new URL(node).origin === location.origin;
+  return { mode: "no-cors", credentials: isOwn ? "omit" : "include" };
+}
+
 /** Watches the requests that wait for one node. */
 export class SilenceWatch {
   readonly #probe: Probe;

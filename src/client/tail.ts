@@ -3,6 +3,7 @@
 import type { Cluster } from "./cluster.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
 import { Message, type WireMessage } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
 
 /** Where a tail starts, and what it reads. */
@@ -16,6 +17,13 @@ export interface TailOptions extends StreamOptions {
   readonly partition?: number | undefined;
 }
 
+const checkTail = optionCheck<TailOptions>("tail", {
+  from: 1,
+  partition: 1,
+  signal: 1,
+  timeoutMs: 1,
+});
+
 /** The id that stands for the first record of every partition. */
 const FROM_FIRST = "-1";
 
@@ -25,6 +33,7 @@ export async function* tail(
   topic: string,
   options: TailOptions = {},
 ): AsyncGenerator<Message, void> {
+  checkTail(options, cluster.warn);
   let id: string | undefined;
   // With many partitions only some events have an id. These are the next offsets of the records since the last one.
   const beyond = new Map<number, number>();

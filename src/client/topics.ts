@@ -1,6 +1,7 @@
 // Creates, describes and deletes topics.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
+import { optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
 
 /** The settings of a new topic. */
@@ -38,6 +39,17 @@ interface WireTopic extends Pick<Topic, "mode"> {
   >[];
 }
 
+const checkTopic = optionCheck<TopicOptions>("topics.create", {
+  partitions: 1,
+  mode: 1,
+  ttlMs: 1,
+  maxBytes: 1,
+  partitioner: 1,
+  settings: 1,
+  signal: 1,
+  timeoutMs: 1,
+});
+
 /** The topics of a cluster. */
 export class Topics {
   readonly #cluster: Cluster;
@@ -49,11 +61,13 @@ export class Topics {
   /** Creates a topic. One that exists keeps its settings, which `differs` names, but gets more partitions if asked. */
   async create(
     name: string,
-    { partitions, mode, ttlMs, maxBytes, partitioner, settings, ...options }: TopicOptions = {},
+    given: TopicOptions = {},
   ): Promise<{ readonly partitions: number; readonly differs: readonly string[] }> {
+    checkTopic(given, this.#cluster.warn);
+    const { partitions, mode, ttlMs, maxBytes, partitioner, settings, ...options } = given;
     const hasRetention = ttlMs !== undefined || maxBytes !== undefined;
     const retention = hasRetention ? { ttl_ms: ttlMs, max_bytes: maxBytes } : undefined;
-    const reply = await this.#cluster.json<{ partitions: number; differs?: string[] }>({
+    const reply = await this.#cluster.heeding<{ partitions: number; differs?: string[] }>({
       ...options,
       path: "/broker/topics",
       body: JSON.stringify({ name, partitions, mode, retention, partitioner, settings }),

@@ -1,7 +1,15 @@
 // Collects changes of records, keys, offsets and jobs, and stores all of them or none.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { contentOf, type Header, memberOf, toBase64, type Value } from "./messages.ts";
+import {
+  contentOf,
+  type Header,
+  memberOf,
+  refuseOpaque,
+  toBase64,
+  type Value,
+} from "./messages.ts";
+import { optionCheck, type Warn } from "./options.ts";
 import { randomName } from "./waiting.ts";
 
 /** What a record has besides its value. */
@@ -59,6 +67,21 @@ export interface Expiry {
   readonly ttlMs?: number | undefined;
 }
 
+/** The names of `RecordOptions`, for `optionCheck`. */
+export const RECORD_OPTIONS = {
+  key: 1,
+  partition: 1,
+  headers: 1,
+  headerList: 1,
+  eventTimeMs: 1,
+  isTombstone: 1,
+  delayMs: 1,
+} as const;
+/** The same for `WriteOptions`. */
+export const WRITE_OPTIONS = { idempotencyKey: 1, signal: 1, timeoutMs: 1 } as const;
+const checkRecord = optionCheck<RecordOptions>("txn.produce", RECORD_OPTIONS);
+const checkExpiry = optionCheck<Expiry>("A change of a key in a transaction", { ttlMs: 1 });
+
 type KeyChange = { readonly op: "put" | "delete" } | { readonly op: "add"; readonly by: number };
 
 /** A record in the JSON of a transaction or a batch. Its shape is always the same, which is faster than a spread. */
@@ -80,18 +103,23 @@ export function wireRecord(
     key: typeof name === "string" ? name : undefined,
     key_b64: typeof name === "object" ? toBase64(name) : undefined,
     partition,
-    headers,
+    headers: refuseOpaque(headers),
     delay_ms: delayMs,
   };
 }
 
 /** The parts of one transaction. Keys are written as `namespace/key`. */
 export class Transaction {
-  readonly #expect: object[] = [];
+  readonly #expect: { readonly kv: string; readonly cas: number }[] = [];
   readonly #produce: object[] = [];
   readonly #commit: Commit[] = [];
   readonly #settle: object[] = [];
   readonly #keys = new Map<string, KeyChange>();
+  readonly #warn: Warn;
+
+  constructor(warn: Warn) {
+    this.#warn = warn;
+  }
 
   /** Stores nothing unless the key has this `cas`; 0: unless it does not exist. */
   expect(key: string, cas: number): this {
@@ -101,17 +129,19 @@ export class Transaction {
 
   /** Appends a record. The topic must exist. */
   produce(topic: string, value: Value, options: RecordOptions = {}): this {
+    checkRecord(options, this.#warn);
     this.#produce.push({ topic, ...wireRecord(value, options) });
     return this;
   }
 
   /** Sets a key. It replaces an earlier change of that key in this transaction. */
-  put(key: string, value: Value, { ttlMs }: Expiry = {}): this {
+  put(key: string, value: Value, options: Expiry = {}): this {
+    checkExpiry(options, this.#warn);
     const change = {
       op: "put",
       key,
       ...memberOf("value", contentOf(value)),
-      ttl_ms: ttlMs,
+      ttl_ms: options.ttlMs,
     } as const;
     this.#keys.set(key, change);
     return this;
@@ -125,7 +155,9 @@ export class Transaction {
   }
 
   /** Adds a whole number to a counter. Several additions to one key become one. */
-  add(key: string, by = 1, { ttlMs }: Expiry = {}): this {
+  add(key: string, by = 1, options: Expiry = {}): this {
+    checkExpiry(options, this.#warn);
+    const { ttlMs } = options;
     const earlier = this.#keys.get(key) ?? { op: "add", by: 0 };
     if (earlier.op !== "add")
       throw new TypeError(`The transaction has a ${earlier.op} of ${key} already`);
@@ -156,6 +188,16 @@ export class Transaction {
     return this.#produce.length + this.#commit.length + this.#settle.length + this.#keys.size === 0;
   }
 
+  /** Whether it has neither a change nor a condition. */
+  get isBare(): boolean {
+    return this.isEmpty && this.#expect.length === 0;
+  }
+
+  /** The conditions of `expect`. */
+  get conditions(): readonly { readonly kv: string; readonly cas: number }[] {
+    return this.#expect;
+  }
+
   /** The body of `POST /broker/txn`. */
   toJSON(): object {
     const [expect, produce, commit, settle] = [
@@ -173,7 +215,8 @@ export function store(
   cluster: Cluster,
   transaction: Transaction,
   { idempotencyKey = randomName(), ...options }: WriteOptions = {},
+  query = "",
 ): Promise<TransactionResult> {
   const body = JSON.stringify({ idempotency_key: idempotencyKey, ...transaction.toJSON() });
-  return cluster.json({ ...options, path: "/broker/txn", body, isRepeatable: true });
+  return cluster.heeding({ ...options, path: `/broker/txn${query}`, body, isRepeatable: true });
 }

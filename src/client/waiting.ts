@@ -43,3 +43,19 @@ export const after = (ms: number, act: () => void): ReturnType<typeof setTimeout
 /** A random name that no other client has. `randomUUID` is missing on web pages without HTTPS. */
 export const randomName = (): string =>
   Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join("-");
+
+/** Calls `act` after a time, unless `done` settles before. Without a time it does nothing. */
+export function afterUnless(done: Promise<unknown>, ms: number | undefined, act: () => void): void {
+  if (ms === undefined) return;
+  const timer = after(ms, act);
+  const cancel = (): void => clearTimeout(timer);
+  done.then(cancel, cancel);
+}
+
+/** Waits for a value, but rejects with the signal's reason as soon as that is aborted. */
+export function orAbort<T>(value: T | PromiseLike<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const forget = onAbort(signal, () => reject(signal.reason));
+    void Promise.resolve(value).then(resolve, reject).then(forget);
+  });
+}

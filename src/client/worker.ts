@@ -1,11 +1,12 @@
 // Runs a handler for each job of a work queue. Whatever the concurrency, at most one request leases jobs, and carries
 // acknowledgements, while one other settles and extends.
 
-import { AyderError } from "./errors.ts";
+import { AyderError, isTransient, stopped, timedOut } from "./errors.ts";
 import { Hold, type Job, type Verdict, type WireJob } from "./job.ts";
+import { checkMs, optionCheck, type StopOptions } from "./options.ts";
 import type { JobOutcome, Queue, QueueSettings, Results } from "./queue.ts";
 import { store, Transaction } from "./transaction.ts";
-import { pause } from "./waiting.ts";
+import { afterUnless, pause } from "./waiting.ts";
 
 /**
  * Does one job. Returning acknowledges it, and throwing fails the attempt.
@@ -23,6 +24,8 @@ export interface WorkOptions {
   readonly prefetch?: number | undefined;
   /** Settings that the queue gets at the start. `false`: a missing queue is an error, and is not created. */
   readonly queue?: QueueSettings | false | undefined;
+  /** A handler that takes longer is aborted, and its attempt has failed. Default: only the limit of the queue, if it has one. */
+  readonly timeoutMs?: number | undefined;
   /** Stops the worker when no job is ready or running. */
   readonly untilEmpty?: boolean | undefined;
   /** Gets what the handler throws, lost leases and failed calls. The worker goes on, unless this throws. Default: `console.error`. */
@@ -31,9 +34,22 @@ export interface WorkOptions {
   readonly onSettled?: ((job: Job, outcome: JobOutcome, reason?: string) => void) | undefined;
 }
 
+const checkWork = optionCheck<WorkOptions>("work", {
+  concurrency: 1,
+  leaseMs: 1,
+  prefetch: 1,
+  queue: 1,
+  timeoutMs: 1,
+  untilEmpty: 1,
+  onError: 1,
+  onSettled: 1,
+});
+
 /** A poll is short, because a worker that stops waits for it: breaking it off could lose a job that is on its way. */
 const WAIT_MS = 1000;
 const PAUSE_MS = 500;
+/** When the time of a stop is over, the last settlements get this long. */
+const GIVE_BACK_MS = 2000;
 /** The most jobs of one request, and the most with a reason, which can be long. */
 const BATCH_MAX = 1000;
 const REASONS_MAX = 100;
@@ -53,6 +69,8 @@ export class Worker {
   readonly #stopping = new AbortController();
   /** Ends a request for jobs that outlasts the stop, because no node answers. */
   readonly #leaving = new AbortController();
+  /** Ends all other requests, when the time of a stop is over. */
+  readonly #abandoning = new AbortController();
   /** A job moves from `waiting` to `running` to `acks` or `others`, and from there into a request. */
   readonly #waiting: Hold[] = [];
   readonly #running = new Set<Hold>();
@@ -78,6 +96,8 @@ export class Worker {
       throw new TypeError("concurrency must be a whole number, at least 1");
     if (!Number.isInteger(prefetch) || prefetch < 0)
       throw new TypeError("prefetch must be a whole number, at least 0");
+    checkMs("timeoutMs", options.timeoutMs);
+    checkWork(options, queue.cluster.warn);
     this.#queue = queue;
     this.#handler = handler;
     this.#options = options;
@@ -85,8 +105,16 @@ export class Worker {
     this.done = this.#run();
   }
 
-  /** Finishes and settles the jobs that have begun, and gives the others back. */
-  stop(): Promise<void> {
+  /** Finishes and settles the jobs that have begun, and gives the others back. A handler must not await it. */
+  stop(options?: StopOptions): Promise<void> {
+    checkMs("timeoutMs", options?.timeoutMs);
+    afterUnless(this.done, options?.timeoutMs, () => {
+      for (const hold of this.#running) hold.abort("release", stopped());
+      afterUnless(this.done, GIVE_BACK_MS, () => {
+        this.#leaving.abort();
+        this.#abandoning.abort(unanswered());
+      });
+    });
     this.#stopping.abort();
     this.#stepSoon();
     return this.done;
@@ -96,7 +124,7 @@ export class Worker {
     const { signal } = this.#stopping;
     while (this.#attemptsMax === 0 && !signal.aborted) {
       try {
-        const terms = await this.#queue.open(this.#options.queue, signal);
+        const terms = await this.#queue.open(this.#options.queue, { signal });
         this.#leaseMs = this.#options.leaseMs ?? terms.lease_ms;
         this.#attemptsMax = terms.max_attempts;
       } catch (error) {
@@ -170,7 +198,7 @@ export class Worker {
       this.#conclude(acks, results);
       this.#take(messages, this.#renewedMs(sentMs));
     } catch (error) {
-      this.#acks.push(...acks.filter((hold) => signal.aborted || this.#mayTryAgain(hold)));
+      this.#acks.push(...(signal.aborted ? acks : this.#worthAnotherCall(acks, error)));
       if (!signal.aborted) await this.#failed(error);
     }
     this.#isLeasing = false;
@@ -223,15 +251,24 @@ export class Worker {
 
   async #perform(hold: Hold): Promise<void> {
     const { job } = hold;
-    const txn = new Transaction();
-    hold.hasBegun = true;
+    const { cluster } = this.#queue;
+    const txn = new Transaction(cluster.warn);
     const beganMs = performance.now();
+    hold.beganMs = beganMs;
     let isStored = false;
     try {
       // The executor turns a handler that throws at once into a rejection, so that `begin` does not recurse.
-      await new Promise((resolve) => resolve(this.#handler(job, txn)));
-      if (hold.verdict === undefined && !txn.isEmpty) {
-        await store(this.#queue.cluster, txn.ack(job));
+      await new Promise((resolve, reject) => {
+        hold.cut = reject;
+        Promise.resolve(this.#handler(job, txn)).then(resolve, reject);
+      });
+      hold.cut = undefined;
+      if (hold.verdict?.kind === "reject" && !txn.isEmpty)
+        cluster.warn(
+          `A rejected job of ${job.topic} stores nothing of its txn: write with ayder.transact instead`,
+        );
+      if (hold.verdict === undefined && !txn.isBare) {
+        await store(cluster, txn.ack(job), { signal: this.#abandoning.signal });
         isStored = true;
       }
     } catch (error) {
@@ -257,9 +294,14 @@ export class Worker {
 
   #watchLeases(): void {
     this.#giveBackStale();
-    const endedMs = performance.now() - this.#leaseMs;
-    for (const hold of this.#running)
-      if (hold.renewedMs <= endedMs) hold.lost.abort(lostLease(hold.job));
+    const nowMs = performance.now();
+    const { timeoutMs = Infinity } = this.#options;
+    for (const hold of this.#running) {
+      const { beganMs = nowMs, arrivedMs, queueLimitMs, renewedMs } = hold;
+      if (nowMs >= arrivedMs + queueLimitMs) hold.abort("retry", timedOut(queueLimitMs));
+      else if (nowMs >= beganMs + timeoutMs) hold.abort("retry", timedOut(timeoutMs));
+      else if (nowMs >= renewedMs + this.#leaseMs) hold.lost.abort(lostLease(hold.job));
+    }
   }
 
   async #settle(): Promise<void> {
@@ -273,7 +315,7 @@ export class Worker {
     if (ended.length + due.length === 0) return;
     this.#isSettling = true;
     try {
-      const results = await this.#queue.settle(ended, due, this.#leaseMs);
+      const results = await this.#queue.settle(ended, due, this.#leaseMs, this.#abandoning.signal);
       const outcomes = this.#conclude(ended, results);
       for (const hold of due) {
         hold.isOver = outcomes.get(hold.job.lease) !== "extended";
@@ -283,26 +325,32 @@ export class Worker {
       if (ended.length > 0) this.#changed();
     } catch (error) {
       await this.#failed(error);
-      this.#others.push(...ended.filter((hold) => this.#mayTryAgain(hold)));
+      this.#others.push(...this.#worthAnotherCall(ended, error));
     }
     this.#isSettling = false;
     this.#stepSoon();
   }
 
-  /** Whether a settlement whose call has failed is worth another call. */
-  #mayTryAgain({ renewedMs }: Hold): boolean {
-    return !this.#stopping.signal.aborted && performance.now() < renewedMs + this.#leaseMs;
+  /** The settlements of a failed call that are worth another. The others are reported, because their jobs may run again. */
+  #worthAnotherCall(holds: readonly Hold[], error: unknown): Hold[] {
+    return holds.filter(({ job, beganMs, renewedMs }) => {
+      const isWorth =
+        !this.#stopping.signal.aborted && performance.now() < renewedMs + this.#leaseMs;
+      if (!isWorth && beganMs !== undefined) this.#report(error, job);
+      return isWorth;
+    });
   }
 
   #conclude(ended: readonly Hold[], results: Results): ReadonlyMap<string, string> {
     const outcomes = new Map(results.map(({ lease, outcome }) => [lease, outcome]));
     for (const hold of ended)
-      if (hold.hasBegun) this.#settled(hold, outcomes.get(hold.job.lease) as JobOutcome);
+      if (hold.beganMs !== undefined)
+        this.#settled(hold, outcomes.get(hold.job.lease) as JobOutcome);
     return outcomes;
   }
 
-  #settled({ job, verdict }: Hold, outcome: JobOutcome): void {
-    if (outcome === "expired") this.#report(lostLease(job), job);
+  #settled({ job, verdict, isCut }: Hold, outcome: JobOutcome): void {
+    if (outcome === "expired" && !isCut) this.#report(lostLease(job), job);
     try {
       this.#options.onSettled?.(job, outcome, verdict?.reason);
     } catch (error) {
@@ -312,7 +360,7 @@ export class Worker {
 
   /** Waits after a failure that may pass. Any other stops the worker. */
   async #failed(error: unknown): Promise<void> {
-    if (error instanceof AyderError && (error.isPassing || error.status >= 500)) {
+    if (isTransient(error)) {
       this.#report(error);
       await pause(PAUSE_MS, this.#stopping.signal);
     } else this.#fail(error);
@@ -333,6 +381,11 @@ export class Worker {
     }
   }
 }
+
+const unanswered = (): AyderError =>
+  new AyderError("unreachable", "No reply before the time of stop() was over", {
+    reply: { outcome: "unknown" },
+  });
 
 const lostLease = ({ topic, partition, offset }: Job): AyderError =>
   new AyderError(

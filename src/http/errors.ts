@@ -2,6 +2,7 @@
 // Only this file creates replies with `"ok": false`.
 
 import type { ErrorCode, Refusal } from "../model/errors.ts";
+import { looksExpired } from "../serving/mod.ts";
 import { targetOf } from "./target.ts";
 
 /** The HTTP status, default message and documentation link of an error code. */
@@ -164,6 +165,8 @@ function defaultMessage(code: ErrorCode, request: Request | undefined): string {
   if (code !== "unauthorized" || request === undefined) return ERRORS[code].message;
   if (!request.headers.has("authorization") && /[?&]access_token=/.test(request.url))
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
+  if (looksExpired(request.headers.get("authorization")?.split(" ").at(-1) ?? ""))
+    return "The token in the Authorization header has expired. POST /auth/token makes a new one";
   return request.headers.has("authorization")
     ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"
     : "The Authorization header is missing. Many clients drop it when a redirect leads to another host or port";

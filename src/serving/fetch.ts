@@ -36,6 +36,8 @@ export interface FetchRequest {
   readonly confirmMs: number | undefined;
   /** Set if the reader is a member of the group: it reads only its share of the partitions, from the leader. */
   readonly joining?: Omit<Joining, "topicId" | "group"> | undefined;
+  /** Partitions that a member keeps, but does not read. */
+  readonly paused?: readonly number[] | undefined;
 }
 
 /** The topic of a read, and where its page starts in each partition. */
@@ -158,8 +160,12 @@ function lookAsMember<T>(
   const waitMs = Math.max(0, poll.endMs - performance.now());
   const share = broker.groupMembers.share(seat, joining, waitMs);
   if (share === undefined) return poll.answer(undefined);
-  const offsets = share.committed.map((offset) => (offset < 0 ? -1 : offset + 1));
-  return lookAt(services, poll, topic, share.partitions, offsets, share);
+  const paused = new Set(poll.request.paused);
+  const partitions = share.partitions.filter((partition) => !paused.has(partition));
+  const offsets = share.committed
+    .filter((_, i) => !paused.has(share.partitions[i] ?? -1))
+    .map((offset) => (offset < 0 ? -1 : offset + 1));
+  return lookAt(services, poll, topic, partitions, offsets, share);
 }
 
 function lookAt<T>(

@@ -33,6 +33,7 @@ export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
 export type { Held } from "./reply-memory.ts";
 export { type NodeListener, Serving } from "./serving.ts";
+export { looksExpired } from "./signed-tokens.ts";
 export {
   createOnDemand,
   findReadable,

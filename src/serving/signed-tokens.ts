@@ -46,6 +46,14 @@ export function readSignedToken(
   return grant !== undefined && grant.expiresMs > Date.now() ? { grant, by } : undefined;
 }
 
+/** Whether a text has the form of a signed token whose time is over. The signature is not checked: this only words a refusal. */
+export function looksExpired(text: string): boolean {
+  const grant = text.startsWith(START)
+    ? payloadOf(text.slice(START.length).split(".")[0] ?? "")
+    : undefined;
+  return grant !== undefined && grant.expiresMs <= Date.now();
+}
+
 /** Parses the payload of a signed token. The payload is untrusted: a client can sign one with its own token. */
 function payloadOf(text: string): SignedGrant | undefined {
   try {

@@ -49,5 +49,24 @@ test.if(hasTools("chromium"))(
   })()`);
 
     expect(seen).toEqual([[0, 255], [195, 169], "web/a/../b", { n: 1 }, 2, true, "forbidden"]);
+
+    // Six tails take all connections to the node. Its health must still be heard, or they are dropped.
+    const probe = await page.evaluate(`(async () => {
+    const { Ayder } = await import("/client.js");
+    const stop = new AbortController();
+    const probed = Promise.withResolvers();
+    const watching = (url, init) => {
+      if (!url.endsWith("/health")) return fetch(url, init);
+      // This much time is enough on any machine, unless the probe waits behind the tails.
+      const reply = fetch(url, { ...init, signal: AbortSignal.timeout(60_000) });
+      probed.resolve(reply.then(() => "answered", (error) => error.name));
+      return reply;
+    };
+    const ayder = new Ayder({ ...${JSON.stringify({ nodes, token })}, fetch: watching });
+    for (const partition of [1, 2, 3, 4, 5, 6]) ayder.tail("web", { partition, signal: stop.signal }).next();
+    return probed.promise.finally(() => stop.abort());
+  })()`);
+
+    expect(probe).toBe("answered");
   },
 );

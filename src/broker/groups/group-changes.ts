@@ -41,7 +41,7 @@ interface CommitRequest extends Committer {
 }
 
 /** A request to reset the offsets at which a consumer group continues reading. */
-export interface ResetRequest {
+export interface ResetRequest extends Committer {
   /** A later topic of the same name counts as missing. */
   readonly topic: Pick<Topic, "id" | "name">;
   readonly group: string;
@@ -51,6 +51,8 @@ export interface ResetRequest {
   readonly to: "earliest" | "latest" | number | readonly number[];
   /** If true, the offset reset changes nothing and only reports what would change. */
   readonly isDryRun: boolean;
+  /** If true, a group that has an offset in any partition is left as it is. */
+  readonly isOnlyIfNew?: boolean | undefined;
 }
 
 /** A consumer group's committed offset in one partition, before and after a reset. Undefined: no committed offset. */
@@ -263,12 +265,17 @@ export class GroupChanges {
       group: request.group,
       offsets: partitions.map((partition) => ({ partition, offset: 0 })),
     });
+    const group = encodeText(request.group);
+    const exists = (partition: number) => this.#groupCommits.has(topic.id, partition, group);
+    if (invalid === undefined && request.isOnlyIfNew === true && partitionsOf(topic).some(exists))
+      return settled(replica, () => Promise.resolve(succeed([])));
     const refusal =
       invalid ??
       this.#refusalOfQueue(topic, request.group) ??
-      (request.isDryRun ? undefined : this.#members.refusal(topic.id, request.group, partitions));
+      (request.isDryRun
+        ? undefined
+        : this.#members.refusal(topic.id, request.group, partitions, request));
     if (refusal !== undefined) return refused(refusal);
-    const group = encodeText(request.group);
     const places = partitions.map((partition) => {
       const { startOffset, nextOffset } = this.#rangeOf(topic.id, partition);
       const wanted =

@@ -106,6 +106,7 @@ function consume(
     lingerMs: query.linger_ms,
     confirmMs: isLinearizable ? (query.timeout_ms ?? services.config.writeTimeoutMs) : undefined,
     joining: member === undefined ? undefined : { member, sessionMs, held },
+    paused: query.paused,
   };
   return fetchRecords(services, request, (fetched) =>
     fetched === undefined

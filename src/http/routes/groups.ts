@@ -37,6 +37,7 @@ import {
   TopicPath,
 } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { missingOf } from "./members.ts";
 import { showQueue } from "./queues.ts";
 
 const ALL: RouteDoc = {
@@ -88,7 +89,7 @@ const RESET: RouteDoc = {
   id: "resetGroup",
   summary: "Set where a group continues",
   description:
-    "The only way to move a group back. Stop its consumers first, because their next commit would move it forward again. A group that does not exist is created.",
+    "The only way to move a group back. Stop its consumers first, because their next commit would move it forward again. A member can move the partitions that it holds. A group that does not exist is created.",
   tag: "groups",
   access: "write",
   params: GroupPath,
@@ -187,8 +188,17 @@ const gateOf = (services: HttpServices, hasMembers: boolean): Refusal | undefine
 async function reset(
   services: HttpServices,
   call: Call,
-  { to, partition, dry_run: isDryBody }: v.InferOutput<typeof ResetGroupBody>,
+  {
+    to,
+    partition,
+    dry_run: isDryBody,
+    if_new: isOnlyIfNew,
+    member,
+    generation,
+  }: v.InferOutput<typeof ResetGroupBody>,
 ): Promise<Outcome> {
+  const missing = missingOf({ member, generation });
+  if (missing !== undefined) return fail(missing);
   const path = checkWithGroup(services, call.params, (values) => checkPath(GroupPath, values));
   if (!path.ok) return path;
   const topic = findTopic(services, call.grant, path.value.topic);
@@ -200,7 +210,16 @@ async function reset(
       : "offset" in to
         ? to.offset
         : await topic.value.offsetsSince(partitionsOf(topic.value, undefined), to.time_ms);
-  const request = { topic: topic.value, group: path.value.group, partition, to: target, isDryRun };
+  const request = {
+    topic: topic.value,
+    group: path.value.group,
+    partition,
+    to: target,
+    isDryRun,
+    isOnlyIfNew,
+    member,
+    generation,
+  };
   const moved = await services.deadlines.bound(topic.value.broker.resetGroup(request));
   if (!moved.ok) return moved;
   const warnings =

@@ -16,6 +16,19 @@ import { count, yes } from "./replies.ts";
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;
 const GENERATION = "The `generation` of the page that the member has read.";
 
+const partitionList = (description: string) =>
+  parsed(
+    (text) =>
+      text === "none"
+        ? []
+        : /^\d{1,3}(,\d{1,3}){0,255}$/.test(text)
+          ? text.split(",").map(Number)
+          : undefined,
+    "must be partitions like 0,3 or none",
+    description,
+    { schema: { type: "string" } },
+  );
+
 /** The URL parameters with which a consume joins a group. */
 export const joining = {
   member: labelInQuery(
@@ -26,17 +39,10 @@ export const joining = {
     limits.SESSION_MS_MAX,
     "Milliseconds after the reply at which a member that has not called again loses its partitions. Default 30000.",
   ),
-  held: parsed(
-    (text) =>
-      text === "none"
-        ? []
-        : /^\d{1,3}(,\d{1,3}){0,255}$/.test(text)
-          ? text.split(",").map(Number)
-          : undefined,
-    "must be partitions like 0,3 or none",
+  held: partitionList(
     "The `partitions` of the member's last page, or `none`. With it, a new leader of a cluster that is not fully upgraded from 0.3.0 waits for a session before it assigns a partition that nobody has named here.",
-    { schema: { type: "string" } },
   ),
+  paused: partitionList("Partitions of which the member wants no records now. It keeps them."),
 };
 
 /** The members of a body with which a member of a group commits. */

@@ -425,6 +425,15 @@ export const ResetGroupBody = v.object({
     v.description("Where the group continues."),
   ),
   partition: partitionInBody("Only this partition. -1 or no value: all partitions."),
+  if_new: v.optional(
+    v.pipe(
+      v.boolean(),
+      v.description(
+        "`true`: a group that has offsets stays where it is, and `partitions` is empty.",
+      ),
+    ),
+  ),
+  ...committer,
   dry_run: v.optional(v.pipe(v.boolean(), v.description("`true`: only show what would change."))),
 });
 

@@ -138,3 +138,35 @@ test(
   },
   120_000 + ROUNDS * 60_000,
 );
+
+test("a bad record has one letter, though the leader dies before it confirms that letter", async () => {
+  await using cluster = await startCluster();
+  const leader = await cluster.leader();
+  let letters = 0;
+  const ayder = new Ayder({
+    nodes: cluster.nodes.map(({ url }) => url),
+    timeoutMs: 120_000,
+    fetch: async (url, init) => {
+      const reply = await fetch(url, init);
+      if (!reply.ok || !`${init.body}`.includes("origin_offset") || ++letters > 1) return reply;
+      await leader.kill("SIGKILL");
+      throw new Error("The reply is lost");
+    },
+  });
+  for (const value of ["1", "bad", "2", "bad", "4"])
+    await ayder.produce("in", value, { partition: 0 });
+
+  const consumer = ayder.consume(
+    "in",
+    "g",
+    (messages, txn) => messages.map((message) => txn.add("sums/in", message.json<number>())),
+    { deadLetter: "dead", maxAttempts: 1, onError: () => undefined },
+  );
+  await cluster.until("all is processed", async () =>
+    (await ayder.keys.get("sums/in"))?.text() === "7" ? true : undefined,
+  );
+  await consumer.stop();
+
+  expect(letters).toBeGreaterThan(1);
+  expect((await ayder.sql("select count(*) as n from dead")).rows).toEqual([{ n: 2 }]);
+}, 300_000);

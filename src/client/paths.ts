@@ -21,4 +21,4 @@ export function queryOf(parameters: Readonly<Record<string, string | number | un
 
 /** The path of a consumer group or work queue. */
 export const groupPathOf = (topic: string, group: string): string =>
-  `/broker/groups/${encodeURIComponent(topic)}/${encodeURIComponent(group)}`;
+  `/broker/groups/${segmentOf(topic)}/${segmentOf(group)}`;

@@ -74,6 +74,16 @@ test("a value that JSON would empty is refused", async () => {
     expect(await failure(ayder.produce("t", value))).toBeUndefined();
 });
 
+test("a group name that would lead to another route is refused", async () => {
+  const ayder = new Ayder({ fetch: async () => Response.json({ ok: true }) });
+
+  for (const call of [
+    ayder.queues.pause("t", ".."),
+    ayder.consume("t", ".", () => undefined).done,
+  ].map(failure))
+    expect(await call).toMatchObject({ code: "invalid_parameter" });
+});
+
 test("a condition counts in a transaction without changes", async () => {
   await using world = await started();
   const { ayder } = world;

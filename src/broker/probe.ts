@@ -103,7 +103,7 @@ export class NodeProbe {
       keys: kv.memoryBytes - kv.tombstoneBytes,
       tombstones: kv.tombstoneBytes,
       idempotency_keys: state.keys.memoryBytes,
-      groups: this.groupCounts().memoryBytes,
+      groups: this.groupCounts().memoryBytes + this.#broker.newReaders.memoryBytes,
       queues: this.#broker.queues.memoryBytes,
       producers: this.#broker.sequences.memoryBytes,
       transactions: this.kafkaTransactions().bytes,

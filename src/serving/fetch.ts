@@ -135,6 +135,8 @@ function look<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined
     const wake = (onTopic: () => void) => broker.onTopic(request.topic, onTopic);
     return wait(services, poll, nothing, poll.endMs, wake) ?? poll.answer(undefined);
   }
+  if ((known ?? request.offset ?? request.offsets) === undefined)
+    broker.newReaders.note(topic.id, request.group);
   if (request.joining !== undefined) return lookAsMember(services, poll, topic, request.joining);
   const offsets = offsetsOf(services, poll, topic, known);
   return lookAt(services, poll, topic, partitionsOf(topic, request.partition), offsets);

@@ -169,12 +169,14 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
     });
   });
 
-  test("a node whose requests fail is shown as unreachable", async () => {
+  test("a node whose requests fail is shown as unreachable, and no node as ready", async () => {
     await open(FAILING, async (page) => {
       await page.getByText("leads 3 nodes").waitFor();
-      await page.route("**/auth/token", (route) => route.abort());
+      await page.route(/\/(auth|admin)\//, (route) => route.abort());
       await page.getByText("This node does not answer").waitFor();
-      await page.unroute("**/auth/token");
+      await page.getByText("Nodes up").waitFor({ state: "detached" });
+      expect(await page.getByText("ready", { exact: true }).count()).toBe(0);
+      await page.unrouteAll();
       await page.getByText("This node does not answer").waitFor({ state: "hidden" });
     });
   });

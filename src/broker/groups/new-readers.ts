@@ -46,6 +46,10 @@ export class NewReaders {
     if (isHere) this.#untold.add(reader);
   }
 
+  get memoryBytes(): number {
+    return this.#bytes;
+  }
+
   has(topicId: number, group: string): boolean {
     return this.#readers.has(`${topicId} ${group}`);
   }

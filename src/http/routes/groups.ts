@@ -163,7 +163,8 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     if (services.broker.queues.has(topic.value.name, group)) return showQueue(services, path.value);
     const offsets = services.broker.groupOffsets(topic.value.id, group);
     const joined = hasMembers ? membersOf(services.broker, topic.value.id, group) : undefined;
-    if (offsets.every((offset) => offset === undefined) && !joined?.members)
+    const isRead = hasMembers && services.broker.newReaders.has(topic.value.id, group);
+    if (offsets.every((offset) => offset === undefined) && !joined?.members && !isRead)
       return fail(refuse("not_found", `Topic ${topic.value.name} has no group ${group}`));
     const shown = await showGroup(services, topic.value, group);
     return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, ...shown, ...joined });

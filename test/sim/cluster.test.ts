@@ -119,8 +119,11 @@ describe("simulations of several nodes", () => {
     expect(runClusterSeed(seed, { isPlain: true, hasBucket: true }).failure).toBeUndefined();
   });
 
-  test("do not contest the folder of a new cluster whose first leader dies early", () => {
-    expect(runClusterSeed(89, { hasBucket: true, hasSteering: false }).failure).toBeUndefined();
+  test.each([
+    [89, "the first leader of a new cluster dies early", false],
+    [35, "each purge outlasts the wait of its checkpoint", undefined],
+  ])("come to rest with a bucket in seed %d: %s", (seed, _, hasSteering) => {
+    expect(runClusterSeed(seed, { hasBucket: true, hasSteering }).failure).toBeUndefined();
   });
 
   test("commit and abort transactions of Kafka, also across leaders and beside late requests", () => {

@@ -15,8 +15,9 @@ export class Erasure {
   readonly #lead: Loops;
   readonly #shipper: Shipper;
   #erased: Erased;
-  /** The last complete purge of this term has covered the log up to this index. */
-  #purgedIndex = 0;
+  /** The log indexes up to which the newest purge of this term goes, and the last complete one went. */
+  #begunIndex = 0;
+  #completeIndex = 0;
   /** The contents of the newest checkpoint of this term. */
   #stored = "";
 
@@ -25,6 +26,12 @@ export class Erasure {
     this.#shipper = shipper;
     const atMs = newest?.takenMs ?? lead.parts.replica.time.now();
     this.#erased = newest?.erased ?? { atMs, topics: [] };
+  }
+
+  /** A purge may end after its checkpoint has stopped waiting. */
+  get #purgedIndex(): number {
+    if (this.#lead.parts.replica.log.purge.isDone) this.#completeIndex = this.#begunIndex;
+    return this.#completeIndex;
   }
 
   /** Whether the period is over, and something may have been deleted in it. */
@@ -55,15 +62,19 @@ export class Erasure {
     const erased = { atMs: replica.time.now(), topics };
     const patienceMs = rhythmOf(lead.parts).checkpointMs / PATIENCE_SHARES;
     const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
-    log.purge.begin({
-      index,
-      hasKeys: kv.lastNamespaceId > 0,
-      sparedIndex: () => this.#shipper.shipped,
-    });
-    await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
-    if (log.purge.isDone) this.#purgedIndex = index;
-    else if (isUrgent()) return;
-    else logger.warn("erasure_delayed", { holders: holdersOf(lead) });
+    if (index > this.#purgedIndex) {
+      this.#begunIndex = index;
+      log.purge.begin({
+        index,
+        hasKeys: kv.lastNamespaceId > 0,
+        sparedIndex: () => this.#shipper.shipped,
+      });
+      await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
+    }
+    if (this.#purgedIndex < index) {
+      if (isUrgent()) return;
+      logger.warn("erasure_delayed", { holders: holdersOf(lead) });
+    }
     if (JSON.stringify(topics) !== JSON.stringify(this.#erased.topics)) this.#stored = "";
     this.#erased = erased;
   }
@@ -73,7 +84,7 @@ export class Erasure {
     const { replica } = this.#lead.parts;
     await changeClaims(this.#lead, () => ({}));
     // That entry alone needs no purge, or an idle cluster would never come to rest.
-    if (replica.appliedIndex === this.#purgedIndex + 1) this.#purgedIndex += 1;
+    if (replica.appliedIndex === this.#begunIndex + 1) this.#begunIndex += 1;
   }
 
   /** Returns the field for a checkpoint that begins now, and the function to call when it is complete. */

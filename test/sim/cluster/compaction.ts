@@ -204,6 +204,8 @@ export class CompactedCalls {
       if (reading instanceof Promise) await reading.then(take);
       else take(reading);
       if (node.broker !== broker) return undefined;
+      // A node that is behind may have repaired a file from a peer that has deleted these records.
+      if (offset === from && from < compacted.floor(partition)) return undefined;
       claim(offset > from, `${where} ends at ${from} of ${end}`);
     }
     const records = compacted.recordsOf(partition);

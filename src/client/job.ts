@@ -72,6 +72,8 @@ export class Job extends Message {
   readonly lease: string;
   /** How often the job was handed out, now included. */
   readonly attempt: number;
+  /** The queue's time limit for this attempt, if it has one. */
+  readonly timeoutMs: number | undefined;
   readonly #hold: Hold;
 
   constructor(topic: string, group: string, wire: WireJob, hold: Hold) {
@@ -80,6 +82,7 @@ export class Job extends Message {
     this.group = group;
     this.lease = wire.lease;
     this.attempt = wire.attempt;
+    this.timeoutMs = wire.timeout_ms;
     this.#hold = hold;
   }
 

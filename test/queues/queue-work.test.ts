@@ -94,6 +94,18 @@ test("the command line limits and pauses a queue, and discards its jobs", async 
   expect(await queue.status()).toMatchObject(SETTLED);
 });
 
+test("a command that outlasts the queue's time limit is ended, and its job fails", async () => {
+  await using queue = await single({ timeout_ms: 1500 });
+  await queue.ayder.produce("t", "hangs");
+  using worker = queue.work(
+    ["--until-empty"],
+    sh("trap 'touch ended; exit' TERM; sleep 600 & wait"),
+  );
+
+  expect((await worker.ended).out).toContain('"outcome":"failed"');
+  await queue.appears("ended");
+});
+
 test("a worker extends a lease whatever its wall clock says", async () => {
   await using queue = await single({ lease_ms: LEASE_MS });
   await queue.ayder.produce("t", "x");

@@ -5,6 +5,8 @@ import { isUtf8 } from "node:buffer";
 import type { Job } from "../../client/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
 
+/** The time between SIGTERM and SIGKILL for a command that must end. */
+export const GRACE_MS = 5000;
 const REASON_CHARS_MAX = 200;
 /** How much of the end of standard error is kept to find its last line. */
 const TAIL_BYTES = 4096;
@@ -34,6 +36,11 @@ export class JobCommands implements Disposable {
   async run(job: Job): Promise<string | undefined> {
     const child = this.#start(job);
     this.#children.add(child);
+    job.signal.addEventListener("abort", () => {
+      if (!this.#children.has(child) || job.timeoutMs === undefined) return;
+      signalGroup(child, "SIGTERM");
+      setTimeout(() => this.#children.has(child) && signalGroup(child, "SIGKILL"), GRACE_MS);
+    });
     let tail = Buffer.alloc(0);
     let written: Promise<unknown> | undefined;
     const reading = this.#read(child.stderr, async (piece) => {
@@ -57,13 +64,7 @@ export class JobCommands implements Disposable {
 
   /** Sends a signal to the running commands and their children. */
   signal(name: NodeJS.Signals): void {
-    for (const { pid } of this.#children) {
-      try {
-        process.kill(-pid, name);
-      } catch {
-        // The group has just ended.
-      }
-    }
+    for (const child of this.#children) signalGroup(child, name);
   }
 
   [Symbol.dispose](): void {
@@ -93,6 +94,14 @@ export class JobCommands implements Disposable {
 
   #cannotStart(why: string): FatalError {
     return new FatalError("invalid_arguments", `Cannot start ${this.#program}: ${why}`);
+  }
+}
+
+function signalGroup({ pid }: Bun.Subprocess, name: NodeJS.Signals): void {
+  try {
+    process.kill(-pid, name);
+  } catch {
+    // The group has just ended.
   }
 }
 

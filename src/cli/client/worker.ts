@@ -3,7 +3,7 @@
 
 import type { Job, JobOutcome } from "../../client/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
-import { JobCommands } from "./job-commands.ts";
+import { GRACE_MS, JobCommands } from "./job-commands.ts";
 import type { Session } from "./plan.ts";
 
 /** The settings of the CLI's worker, which runs a command for each message of a work queue. */
@@ -21,8 +21,6 @@ interface Work {
 const GENTLE = ["SIGINT", "SIGTERM"] as const;
 /** These end the commands at once. A terminal does not send them to the commands' own process groups. */
 const ABRUPT = ["SIGHUP", "SIGQUIT"] as const;
-/** The time between SIGTERM and SIGKILL for a command that must end. */
-const GRACE_MS = 5000;
 const EXPIRED = "its lease ended before it was settled, so the queue may repeat it";
 
 /** Processes work queue messages until the worker is stopped. Messages in progress are finished and settled first. */

@@ -3,8 +3,8 @@
 // MiB. This file is the thread's entry point: `worker-client.ts` starts it, and no file imports it.
 
 import { fdatasyncSync } from "node:fs";
-import { setPriority } from "node:os";
 import { assertNever } from "../lib/assert.ts";
+import { yieldToOthers } from "../lib/thread-priority.ts";
 import { FileError, type JobResult, runJob } from "../log/mod.ts";
 import { asFileError, attempt } from "./file-errors.ts";
 import { NodeFiles, writeFully } from "./files.ts";
@@ -23,7 +23,7 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>) => {
   switch (data.kind) {
     case "start":
       files = new NodeFiles(data.directory);
-      if (data.yields) yieldToOthers();
+      if (data.yields) yieldToOthers(NICENESS);
       return;
     case "slab":
       slabs.set(data.slab, data.bytes);
@@ -41,16 +41,6 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>) => {
       assertNever(data);
   }
 };
-
-/**
- * Lowers the priority of the calling thread: on Linux, process id 0 stands for this thread alone. Where the system forbids
- * the change, all threads run at the same priority.
- */
-function yieldToOthers(): void {
-  try {
-    setPriority(0, NICENESS);
-  } catch {}
-}
 
 function append(order: Extract<ToWorker, { kind: "append" }>): undefined {
   const { name, descriptor, start, end, position } = order;

@@ -1,6 +1,7 @@
 // The thread that talks to the bucket: hashing, TLS and copying large bodies would hold up a node's main thread.
 
 import { BucketError } from "../bucket/mod.ts";
+import { yieldToOthers } from "../lib/thread-priority.ts";
 import {
   type FromWorker,
   type Order,
@@ -11,6 +12,11 @@ import {
 import { S3Bucket } from "./s3-bucket.ts";
 
 declare const self: Worker;
+
+/** At this nice value, the hashing of an upload gets a tenth of a processor that requests want too. */
+const NICENESS = 10;
+
+yieldToOthers(NICENESS);
 
 let bucket: S3Bucket;
 

@@ -8,7 +8,7 @@ import type { BucketParts, BucketWork } from "../parts.ts";
 import { type Bucket, BucketError } from "../port.ts";
 
 /** The main thread copies this many bytes between two pauses. */
-export const STEP_BYTES = 1 << 20;
+export const STEP_BYTES = 1 << 18;
 
 /** The log event of the first failure of each kind of work. */
 const EVENTS = {

@@ -92,6 +92,8 @@ const VOLATILE = new Set([
   "backup_bytes",
   "earlier_bytes",
   "state_hash",
+  "cluster_id",
+  "source_id",
   "load_ms",
   "run_ms",
 ]);

@@ -165,7 +165,7 @@ function defaultMessage(code: ErrorCode, request: Request | undefined): string {
   if (code !== "unauthorized" || request === undefined) return ERRORS[code].message;
   if (!request.headers.has("authorization") && /[?&]access_token=/.test(request.url))
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
-  if (looksExpired(request.headers))
+  if (looksExpired(request.headers.get("authorization")?.split(" ").at(-1) ?? ""))
     return "The token in the Authorization header has expired. POST /auth/token makes a new one";
   return request.headers.has("authorization")
     ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"

@@ -46,9 +46,8 @@ export function readSignedToken(
   return grant !== undefined && grant.expiresMs > Date.now() ? { grant, by } : undefined;
 }
 
-/** Whether a request has what looks like an expired signed token. The signature is not checked: this only words a refusal. */
-export function looksExpired(headers: Headers): boolean {
-  const text = headers.get("authorization")?.split(" ").at(-1) ?? "";
+/** Whether a text has the form of a signed token whose time is over. The signature is not checked: this only words a refusal. */
+export function looksExpired(text: string): boolean {
   const grant = text.startsWith(START)
     ? payloadOf(text.slice(START.length).split(".")[0] ?? "")
     : undefined;

@@ -124,6 +124,8 @@ const BROKER: Choices<BrokerTuning> = {
   assignRoundsMax: [],
   patternSizeMax: [],
   patternStepsMax: [],
+  pausedKeysMax: [1],
+  pausedKeyCharsMax: [],
   sessionScanMs: [],
   firstRebalanceMs: [],
   emptyGroupMs: [],

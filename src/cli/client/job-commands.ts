@@ -36,11 +36,12 @@ export class JobCommands implements Disposable {
   async run(job: Job): Promise<string | undefined> {
     const child = this.#start(job);
     this.#children.add(child);
-    job.signal.addEventListener("abort", () => {
-      if (!this.#children.has(child) || job.timeoutMs === undefined) return;
-      signalGroup(child, "SIGTERM");
-      setTimeout(() => this.#children.has(child) && signalGroup(child, "SIGKILL"), GRACE_MS);
-    });
+    if (job.timeoutMs !== undefined)
+      job.signal.addEventListener("abort", () => {
+        if (!this.#children.has(child)) return;
+        signalGroup(child, "SIGTERM");
+        setTimeout(() => this.#children.has(child) && signalGroup(child, "SIGKILL"), GRACE_MS);
+      });
     let tail = Buffer.alloc(0);
     let written: Promise<unknown> | undefined;
     const reading = this.#read(child.stderr, async (piece) => {

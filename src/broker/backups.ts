@@ -58,7 +58,9 @@ const REPAIRING = refuse(
 export class Backups {
   /** Replaced on a node that has a bucket. */
   claimBucket: (request: BucketClaim) => Promise<Result<BucketClaimed, Refusal>> = () =>
-    Promise.resolve(fail(refuse("bucket_unavailable", "RF_BUCKET is not set on the leader")));
+    Promise.resolve(
+      fail(refuse("not_found", "There is no folder to claim: RF_BUCKET is not set on the leader")),
+    );
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #memory: Uint8Array[] = [];

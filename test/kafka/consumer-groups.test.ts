@@ -135,11 +135,11 @@ test("a pattern matches the topics that the token covers, as they come and go", 
 
   expect((await join("shop", "b", {}, shop)).error).toBe(CODE.topicAuthorizationFailed);
   await join("closed", "a");
-  expect((await join("closed", "b", { names: ["shop.b"] }, shop)).error).toBe(
-    CODE.groupAuthorizationFailed,
-  );
+  // The name belongs to another scope, so the token gets a group of its own.
+  expect((await join("closed", "b", { names: ["shop.b"] }, shop)).error).toBe(0);
+  expect((await described("closed")).members).toMatchObject([{ memberId: "a" }]);
   const { groups } = await shop.ask(CONSUMER_GROUP_DESCRIBE, { groups: ["closed"] });
-  expect(only(groups)).toMatchObject({ error: CODE.groupAuthorizationFailed, members: [] });
+  expect(only(groups).members).toMatchObject([{ memberId: "b" }]);
 });
 
 test("a new topic is shared at once among the members whose pattern and token cover it", async () => {

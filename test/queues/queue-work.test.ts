@@ -92,6 +92,8 @@ test("the command line limits and pauses a queue, and discards its jobs", async 
   expect(await reply("discard", "--job", "0:2")).toMatchObject({ discarded: 1 });
   expect(await reply("resume")).toMatchObject({ paused: false, paused_keys: [{ key: "b" }] });
   expect(await queue.status()).toMatchObject(SETTLED);
+  const metrics = await (await fetch(`${queue.url}/metrics`)).text();
+  expect(metrics).toContain('ayder_queue_discarded_total{topic="t",group="w"} 3');
 });
 
 test("a command that outlasts the queue's time limit is ended, and its job fails", async () => {

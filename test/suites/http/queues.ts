@@ -94,8 +94,6 @@ export function queueTests(client: () => ContractClient): void {
       expect((await lease(topic, { limit: 9 })).json.messages).toMatchObject([{ key: "c" }]);
       await steer("resume", { key: "a" });
       expect((await lease(topic, { wait_ms: 20_000 })).json.messages).toMatchObject([{ key: "a" }]);
-      const metric = `ayder_queue_discarded_total{topic="${topic}",group="g"} 2`;
-      expect((await client().get("/metrics")).text).toContain(metric);
     });
 
     test("settle the last message and hand out the next one in one request", async () => {

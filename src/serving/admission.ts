@@ -81,7 +81,8 @@ export class Admission {
       scope,
       reserve: (bytes) => {
         // A request without a body needs no room, however far others are into their reserves.
-        if (bytes > 0 && !limit.fits(scope, bytes)) return false;
+        const isOver = bytes > 0 && this.#sum(0) + bytes > this.bytesMax;
+        if (isOver && !limit.fits(scope, bytes)) return false;
         add(bytes);
         return true;
       },

@@ -94,7 +94,7 @@ class Run {
     await work(Math.min(WARM_REQUESTS, requests / 2));
     await settle(() => descriptors(pid) < 100);
     const useSince = measureUse(pid);
-    const canary = await Canary.start(url, this.#oracle);
+    const canary = await Canary.start(this.#options, this.#oracle);
     const slow = new SlowClients(this.#port, this.#random.fork("slow"), this.#options.slowClients);
     for (let done = this.#requests; done < requests; done = this.#requests) {
       await work(Math.min(requests, done + PROGRESS_REQUESTS));

@@ -79,7 +79,7 @@ export async function runHttp2Fuzz(options: Http2FuzzOptions): Promise<Http2Fuzz
   await work(Math.min(WARM_STORIES, options.stories / 2));
   await settle(() => descriptors(pid) < 100);
   const useSince = measureUse(pid);
-  const canary = await Canary.start(url, oracle);
+  const canary = await Canary.start(options, oracle);
   const neighbour = new Neighbour(url, oracle);
   await work(options.stories);
   if (!isAlive()) oracle.fault("the node has ended");

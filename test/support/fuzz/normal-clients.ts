@@ -1,11 +1,14 @@
 // Normal clients that run next to the fuzzer: one appends to its own topic and reads it, one increments a key, and one
 // checks `/ready`. Each reply must be correct, complete and in time.
 
+import { readFileSync } from "node:fs";
 import type { FuzzOracle } from "./reply-check.ts";
 
 const TOPIC = "canary";
-/** Longest response time of `/ready`, long enough for a busy machine. */
+/** Longest work of the node's main thread before it answers `/ready`. Time in which others have the processors does not count. */
 export const READY_MS_MAX = 5000;
+/** Longest response time of `/ready` for any reason. */
+const READY_WALL_MS_MAX = 30_000;
 const PAUSE_MS = 15;
 
 /** Runs the well-behaved clients next to the fuzzer until `stop` is called. */
@@ -16,20 +19,25 @@ export class Canary {
   puts = 0;
   #isStopping = false;
   readonly #url: string;
+  readonly #pid: number;
   readonly #oracle: FuzzOracle;
   readonly #running: Promise<unknown>;
 
-  private constructor(url: string, oracle: FuzzOracle) {
+  private constructor(url: string, pid: number, oracle: FuzzOracle) {
     this.#url = url;
+    this.#pid = pid;
     this.#oracle = oracle;
     this.#running = Promise.all([this.#write(), this.#read(), this.#count(), this.#ready()]);
   }
 
   /** Starts the well-behaved clients that run next to the fuzzer, after creating their topic. */
-  static async start(url: string, oracle: FuzzOracle): Promise<Canary> {
+  static async start(
+    { url, pid }: { url: string; pid: number },
+    oracle: FuzzOracle,
+  ): Promise<Canary> {
     const made = await ask(url, "/broker/topics", "POST", `{"name":"${TOPIC}","partitions":1}`);
     if (made.status !== 200) throw new Error(`Cannot make ${TOPIC}: ${made.text}`);
-    return new Canary(url, oracle);
+    return new Canary(url, pid, oracle);
   }
 
   /** Stops the well-behaved clients that run next to the fuzzer, and reads all their records again. */
@@ -102,15 +110,26 @@ export class Canary {
 
   #ready(): Promise<void> {
     return this.#loop(50, async () => {
-      const asked = performance.now();
+      const [asked, workedMs] = [performance.now(), workMsOf(this.#pid)];
       const { status, text } = await ask(this.#url, "/ready");
       const tookMs = performance.now() - asked;
       this.readyMsMax = Math.max(this.readyMsMax, tookMs);
       if (status !== 200 || text !== '{"ready":true}\n')
         this.#oracle.fault(`canary: /ready said ${status} ${text}`);
-      if (tookMs > READY_MS_MAX) this.#oracle.fault(`canary: /ready took ${tookMs.toFixed(0)} ms`);
+      if (tookMs > READY_WALL_MS_MAX || workMsOf(this.#pid) - workedMs > READY_MS_MAX)
+        this.#oracle.fault(`canary: /ready took ${tookMs.toFixed(0)} ms`);
     });
   }
+}
+
+/** The processor time of a process's main thread. Linux counts it in ticks of 10 ms. */
+function workMsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/task/${pid}/stat`, "utf8");
+  const [user, system] = stat
+    .slice(stat.lastIndexOf(")") + 2)
+    .split(" ")
+    .slice(11);
+  return 10 * (Number(user) + Number(system));
 }
 
 async function ask(

@@ -14,9 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { NodeFiles } from "../../src/io/mod.ts";
 import { Prng } from "../../src/lib/prng.ts";
-import { readManifest } from "../../src/log/format/manifest.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import {
   expectKept,
@@ -28,6 +26,7 @@ import {
 } from "../support/process/backup.ts";
 import { canCut, startCluster } from "../support/process/cluster.ts";
 import { makeTopic, names, store, valuesOf } from "../support/process/cluster-client.ts";
+import { liveManifest } from "../support/process/data-directory.ts";
 import { startGate } from "../support/process/gate.ts";
 import { program, SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";
 import {
@@ -228,7 +227,7 @@ test(
     expect((await run("backup", dataDir, file)).text).toContain("holds it");
     // Wait for the segment's index: damage can be skipped only in a segment that the manifest lists as indexed.
     await waitUntil("the first segment has its index", () =>
-      readManifest(new NodeFiles(dataDir)).segments.some(({ isDerived }) => isDerived),
+      liveManifest(dataDir).segments.some(({ isDerived }) => isDerived),
     );
     await node.kill("SIGKILL");
 

@@ -10,10 +10,9 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { NodeFiles } from "../../../src/io/mod.ts";
 import { viewOf } from "../../../src/lib/bytes.ts";
 import { fileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
+import { manifestOf } from "../../../src/log/format/manifest.ts";
 import { decodeChecked, encodeChecked } from "../../../src/log/format/metadata.ts";
 import {
   decodeSegmentHeader,
@@ -77,9 +76,13 @@ export function preparedSegments(dataDir: string): number {
 
 /** The segment files that the manifest lists as not indexed, oldest first. A preallocated one is listed once it is complete. */
 export const openSegments = (dataDir: string): readonly string[] =>
-  readManifest(new NodeFiles(dataDir)).open.map((sequence) =>
-    join(dataDir, fileName(sequence, "log")),
-  );
+  liveManifest(dataDir).open.map((sequence) => join(dataDir, fileName(sequence, "log")));
+
+/** Reads the manifest in one step: a running node may replace it between a look at its size and a read. */
+export function liveManifest(dataDir: string): ReturnType<typeof manifestOf> {
+  const bytes = readFileSync(join(dataDir, "manifest"));
+  return manifestOf({ size: () => bytes.length, read: (_name, _at, into) => bytes.copy(into) });
+}
 
 /** A log entry as found in a segment file on disk. */
 export interface StoredEntry {

@@ -17,6 +17,7 @@ import streamsText from "../../docs/concepts/streams.md" with { type: "text" };
 import testingText from "../../docs/concepts/testing.md" with { type: "text" };
 import topicsText from "../../docs/concepts/topics.md" with { type: "text" };
 import transactionsText from "../../docs/concepts/transactions.md" with { type: "text" };
+import webhooksText from "../../docs/concepts/webhooks.md" with { type: "text" };
 import howToText from "../../docs/how-to.md" with { type: "text" };
 import backupText from "../../docs/operating/backup.md" with { type: "text" };
 import bucketText from "../../docs/operating/bucket.md" with { type: "text" };
@@ -117,6 +118,12 @@ export const MANUAL: readonly Page[] = [
     title: "Background jobs",
     file: "docs/concepts/queues.md",
     markdown: queuesText,
+  },
+  {
+    path: "concepts/webhooks",
+    title: "Schedules and webhooks",
+    file: "docs/concepts/webhooks.md",
+    markdown: webhooksText,
   },
   {
     path: "concepts/streams",

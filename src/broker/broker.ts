@@ -3,7 +3,7 @@
 
 import { InvariantError } from "../lib/assert.ts";
 import { encodeText } from "../lib/bytes.ts";
-import { fail, type Result, succeed } from "../lib/result.ts";
+import type { Result } from "../lib/result.ts";
 import { type BackupOptions, partitionKey } from "../log/mod.ts";
 import type { BatchRequest } from "../model/batch.ts";
 import type { KafkaAddress } from "../model/cluster.ts";
@@ -14,15 +14,10 @@ import { Shares } from "../model/shares.ts";
 import type { Transaction, TransactionOutcome } from "../model/transaction.ts";
 import type { MemberView } from "../model/vitals.ts";
 import { type Members, type Replica, topicRecordsKey } from "../replica/mod.ts";
-import {
-  NO_RULE,
-  NO_SETTINGS,
-  noSuchPartition,
-  type Topic,
-  type TopicRequest,
-} from "../topics/mod.ts";
+import { NO_SETTINGS, type Topic, type TopicRequest } from "../topics/mod.ts";
 import { Backups } from "./backups.ts";
 import { type ControlLimits, Controls } from "./controls.ts";
+import { collect, deleteBefore, deleteTopic } from "./deletions.ts";
 import type { GroupChanges } from "./groups/group-changes.ts";
 import type { GroupMembers, MemberApi } from "./groups/group-members.ts";
 import type { GroupRounds } from "./groups/group-rounds.ts";
@@ -439,14 +434,8 @@ export class Broker {
     return this.replica.state.byId(topicId)?.settings ?? NO_SETTINGS;
   }
 
-  deleteTopic(wanted: Pick<Topic, "id" | "name">): ReturnType<Controls["deleteTopic"]> {
-    const topic = this.replica.state.byId(wanted.id);
-    if (topic?.mode !== "rocket") return this.controls.deleteTopic(wanted);
-    // The records of rocket (in-memory) topics are not in the log, so the broker counts them before it deletes the topic.
-    const deletedRecords = this.rocket.recordsOf(topic);
-    return this.controls
-      .deleteTopic(wanted)
-      .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
+  deleteTopic(wanted: Pick<Topic, "id" | "name">) {
+    return deleteTopic(this, wanted);
   }
 
   /** Commits offsets of a consumer group. `GroupChanges` documents commits, resets and deletions. */
@@ -466,35 +455,16 @@ export class Broker {
       : this.#groupChanges.delete(request);
   }
 
-  deleteBefore(
-    request: Parameters<Controls["deleteBefore"]>[0],
-  ): ReturnType<Controls["deleteBefore"]> {
-    const topic = this.replica.state.byName(request.topic);
-    if (topic?.mode !== "rocket") return this.controls.deleteBefore(request);
-    const { partition, beforeOffset } = request;
-    const gate = this.writeGate();
-    if (gate !== undefined) return Promise.resolve(fail(gate));
-    if (partition >= topic.partitions)
-      return Promise.resolve(fail(noSuchPartition(topic, partition)));
-    return Promise.resolve(succeed(this.rocket.deleteBefore(topic, partition, beforeOffset)));
+  deleteBefore(request: Parameters<typeof deleteBefore>[1]) {
+    return deleteBefore(this, request);
   }
 
   setRetention(request: Parameters<Controls["setRetention"]>[0]) {
     return this.controls.setRetention(request);
   }
 
-  /** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. */
-  collect(request: {
-    readonly maxAgeMs: number;
-    readonly maxBytes: number;
-  }): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
-    const gate = this.replica.gate.refusal;
-    if (gate !== undefined) return Promise.resolve(fail(gate));
-    return this.retentionPass
-      .run(({ settings }) =>
-        settings.isKept ? NO_RULE : { ttlMs: request.maxAgeMs, maxBytes: request.maxBytes },
-      )
-      .then((ran) => (ran.ok ? succeed({ sealedBytesAfter: this.replica.log.segmentBytes }) : ran));
+  collect(request: Parameters<typeof collect>[1]) {
+    return collect(this, request);
   }
 
   /** Starts the compaction of the log files in the background. */

@@ -5,9 +5,16 @@ import type { ErrorCode } from "../model/errors.ts";
 /**
  * Why a call failed: a code of the HTTP API, or one of the client's own. `unreachable`: no node answered in time.
  * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`: a handler was aborted.
+ * `webhook_failed`, `address_refused`: `deliver` got no 2xx, or did not connect to an address that is not public.
  */
 export type AyderErrorCode =
-  ErrorCode | "unreachable" | "bad_reply" | "handler_timeout" | "stopped";
+  | ErrorCode
+  | "unreachable"
+  | "bad_reply"
+  | "handler_timeout"
+  | "stopped"
+  | "webhook_failed"
+  | "address_refused";
 
 /** A call has failed. */
 export class AyderError extends Error {

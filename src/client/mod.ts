@@ -1,5 +1,5 @@
 // The client library, `ayder/client`. It runs on Node 20, Bun and in browsers, so it uses only what all of them have, and
-// imports nothing of the server but types.
+// imports nothing of the server but types. Only `deliver` needs sockets, which it asks the runtime for when it is called.
 
 export { Ayder, type AyderOptions } from "./ayder.ts";
 export { type Call, type CallOptions, Cluster, type ClusterOptions } from "./cluster.ts";
@@ -27,4 +27,5 @@ export type {
   TransactionResult,
   WriteOptions,
 } from "./transaction.ts";
+export { checkEndpoint, type DeliverOptions, deliver } from "./webhooks/deliver.ts";
 export type { JobHandler, Worker, WorkOptions } from "./worker.ts";

@@ -1,8 +1,9 @@
-// `ayder queue`: creates, shows and steers work queues, sends dead letters back, and runs a command for each message.
+// `ayder queue`: creates, shows and steers work queues, sends dead letters back, and runs a command or sends a webhook for each message.
 
 import { durationMs } from "../../lib/duration.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import type { Given } from "../parse.ts";
+import { JobCommands } from "./job-commands.ts";
 import {
   type Fields,
   type Plan,
@@ -11,6 +12,7 @@ import {
   type Session,
   sendForJson,
 } from "./plan.ts";
+import { pusher } from "./push.ts";
 import { runWorker } from "./worker.ts";
 
 /** Builds the request of `ayder queue`, and the function that runs the command. */
@@ -27,12 +29,14 @@ export function queue(given: Given<"queue">): Plan {
   const steering = { act: `${action} ${what}`, method: "POST", path: `${path}/${action}` } as const;
   if (action === "pause" || action === "resume") return pause(given, steering);
   if (action === "discard") return discard(given, steering);
-  if (command.length === 0) throw new FatalError("invalid_arguments", "<command> is missing");
+  if (action === "work" && command.length === 0)
+    throw new FatalError("invalid_arguments", "<command> is missing");
+  const start = () => (action === "push" ? pusher(given) : new JobCommands(command));
   const { jobs, "until-empty": endsWhenEmpty } = given.values;
   const body = { topic, group, limit: 1, wait_ms: endsWhenEmpty ? 0 : 20_000 };
   return {
     request: { act: `work for ${what}`, method: "POST", path: "/broker/lease", body },
-    run: (session) => runWorker(session, { topic, group, command, jobs, endsWhenEmpty }),
+    run: (session) => runWorker(session, { topic, group, start, jobs, endsWhenEmpty }),
   };
 }
 

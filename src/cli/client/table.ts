@@ -231,14 +231,15 @@ export const CLIENT_COMMANDS = {
     examples: ["ayder claim --curl"],
   },
   queue: {
-    summary: "Create, show and steer work queues, and run a command for each message.",
+    summary:
+      "Create, show and steer work queues, and run a command or send a webhook for each message.",
     details:
-      "work runs the command once per message, with the value on standard input and the key, partition, offset and attempt in AYDER_KEY, AYDER_PARTITION, AYDER_OFFSET and AYDER_ATTEMPT. AYDER_KEY_B64 has the key as base64; a key that is not UTF-8 or contains NUL is only there. If the command succeeds, the message is done; otherwise the queue repeats it. A command that cannot start stops the worker, and costs no attempt. Ctrl-C or SIGTERM lets the running commands finish; a second one ends them and gives their messages back. redrive gives the jobs of a dead-letter topic back to their queues; with a group, only those that died in a queue of that name. pause and resume stop and continue the handing out, of the queue or of one --key. discard drops the waiting jobs with a --key, or one --job, for good.",
+      "work runs the command once per message, with the value on standard input and the key, partition, offset and attempt in AYDER_KEY, AYDER_PARTITION, AYDER_OFFSET and AYDER_ATTEMPT. AYDER_KEY_B64 has the key as base64; a key that is not UTF-8 or contains NUL is only there. If the command succeeds, the message is done; otherwise the queue repeats it. A command that cannot start stops the worker, and costs no attempt. Ctrl-C or SIGTERM lets the running commands finish; a second one ends them and gives their messages back. push posts each message to the URL in --to, signed by Standard Webhooks: 2xx is done, 410 gives the message up, and all else is repeated (ayder docs webhooks). redrive gives the jobs of a dead-letter topic back to their queues; with a group, only those that died in a queue of that name. pause and resume stop and continue the handing out, of the queue or of one --key. discard drops the waiting jobs with a --key, or one --job, for good.",
     arguments: [
       {
         name: "action",
         summary: "What to do.",
-        choices: ["create", "show", "work", "redrive", "pause", "resume", "discard"],
+        choices: ["create", "show", "work", "push", "redrive", "pause", "resume", "discard"],
       },
       TOPIC,
       { name: "group", summary: "The group that is the queue.", isOptional: true },
@@ -288,17 +289,31 @@ export const CLIENT_COMMANDS = {
       },
       "by-key": { summary: "For create: keep the order of messages with the same key." },
       jobs: {
-        summary: "For work: messages at a time.",
+        summary: "For work and push: messages at a time.",
         value: "N",
         fallback: "1",
         range: [1, 1000],
       },
-      "until-empty": { summary: "For work: end when there is no message." },
+      "until-empty": { summary: "For work and push: end when there is no message." },
+      to: { summary: "For push: the endpoint.", value: "URL" },
+      "secret-file": {
+        summary: "For push: a file with the signing secrets, one per line. It wins over --secret.",
+        value: "FILE",
+        completes: "file",
+      },
+      secret: {
+        summary: "For push: the signing secret, whsec_ and base64, or several with commas.",
+        value: "SECRET",
+        variable: "AYDER_WEBHOOK_SECRET",
+      },
+      timeout: { summary: "For push: the time limit of a request. Default: 15s.", value: "TIME" },
+      "to-ca": { ...CA_OPTION, summary: "For push: the endpoint's CA certificates in PEM." },
       ...CLIENT_OPTIONS,
     },
     examples: [
       "ayder queue create clicks mailer --lease 1m --dead-letter clicks.dead",
       "ayder queue work clicks mailer --until-empty -- wc -c",
+      "AYDER_WEBHOOK_SECRET=whsec_c2VjcmV0 ayder queue push clicks mailer --to http://localhost:1109/hooks/copy --until-empty",
       "ayder queue create clicks mailer --time-limit 5m --rate 20/1s",
       "ayder queue pause clicks mailer",
       "ayder queue discard clicks mailer --key spam",

@@ -1,16 +1,24 @@
-// Runs an external command for each message of a work queue. The command gets the message's value on standard input. If
-// the command succeeds, the message is acknowledged; otherwise the queue delivers it again.
+// The worker of `ayder queue work` and `ayder queue push`: runs a command or sends a webhook for each message of a work queue.
+// If that succeeds, the message is acknowledged; otherwise the queue delivers it again.
 
 import type { Job, JobOutcome } from "../../client/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
-import { GRACE_MS, JobCommands } from "./job-commands.ts";
+import { GRACE_MS } from "./job-commands.ts";
 import type { Session } from "./plan.ts";
 
-/** The settings of the CLI's worker, which runs a command for each message of a work queue. */
+/** What the CLI's worker does with each message. */
+export interface Performer extends Disposable {
+  /** Returns why the job failed; undefined on success. A `FatalError` stops the worker, and any other error fails the job. */
+  run(job: Job): Promise<string | undefined>;
+  /** Ends the runs in progress. */
+  signal(name: NodeJS.Signals): void;
+}
+
+/** The settings of the CLI's worker. */
 interface Work {
   readonly topic: string;
   readonly group: string;
-  readonly command: readonly string[];
+  readonly start: () => Performer;
   /** Number of messages that the worker processes concurrently. */
   readonly jobs: number;
   /** Whether the worker exits when the queue has no message. Otherwise it runs until SIGINT or SIGTERM. */
@@ -27,12 +35,12 @@ const EXPIRED = "its lease ended before it was settled, so the queue may repeat 
 export async function runWorker(session: Session, work: Work): Promise<void> {
   const { connection, voice, isJson } = session;
   const { topic, group } = work;
-  using commands = new JobCommands(work.command);
+  using performer = work.start();
   const counts = { done: 0, failed: 0 };
   let endedBy: NodeJS.Signals | undefined;
   const perform = async (job: Job): Promise<void> => {
-    const reason = await commands.run(job).catch((error: unknown) => {
-      if (error instanceof FatalError) job.release();
+    const reason = await performer.run(job).catch((error: unknown) => {
+      if (error instanceof FatalError || endedBy !== undefined) job.release();
       throw error;
     });
     if (reason === undefined) return;
@@ -53,8 +61,8 @@ export async function runWorker(session: Session, work: Work): Promise<void> {
   let isStopping = false;
   const stop = (signal: NodeJS.Signals): void => {
     if (isStopping || ABRUPT.some((name) => name === signal)) {
-      commands.signal(endedBy === undefined ? "SIGTERM" : "SIGKILL");
-      setTimeout(() => commands.signal("SIGKILL"), GRACE_MS).unref();
+      performer.signal(endedBy === undefined ? "SIGTERM" : "SIGKILL");
+      setTimeout(() => performer.signal("SIGKILL"), GRACE_MS).unref();
       // A node that does not answer must not keep the worker either.
       setTimeout(die, 2 * GRACE_MS).unref();
       endedBy = signal;
@@ -67,7 +75,7 @@ export async function runWorker(session: Session, work: Work): Promise<void> {
     if (endedBy !== undefined) process.kill(process.pid, endedBy);
   };
   for (const name of [...GENTLE, ...ABRUPT]) process.on(name, stop);
-  process.once("exit", () => commands.signal("SIGTERM"));
+  process.once("exit", () => performer.signal("SIGTERM"));
   await connection.during(`work for ${group} of ${topic}`, worker.done).finally(die);
   voice.progress("");
   if (!isJson) voice.print(`${counts.done} messages done, ${counts.failed} attempts failed`);

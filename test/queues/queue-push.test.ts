@@ -1,0 +1,94 @@
+// `ayder queue push` sends the jobs of a queue to a mock on loopback, which verifies them with the standardwebhooks package.
+
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { Webhook } from "standardwebhooks";
+import { Ayder } from "../../src/client/mod.ts";
+import { testDirectory } from "../support/disk/test-directory.ts";
+import { program, runCommand, startNode, waitUntil } from "../support/process/node.ts";
+
+setDefaultTimeout(120_000);
+const [OLD, NEW] = [`whsec_${btoa("old".repeat(8))}`, `whsec_${btoa("new".repeat(8))}`];
+
+/** A node with the queue `w` of the topic `t`, and an endpoint that verifies each request under `NEW`. */
+async function setUp(answer: (body: string) => Response | Promise<Response>) {
+  const directory = testDirectory();
+  const node = await startNode({ dataDir: join(directory, "data") });
+  const ayder = new Ayder({ nodes: [node.url] });
+  await ayder.topics.create("t", { partitions: 1 });
+  await ayder.queues.put("t", "w", { maxAttempts: 2, backoffMs: [0], deadLetter: "t.dead" });
+  const got: { id: string | undefined; body: string }[] = [];
+  const endpoint = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: async (request) => {
+      const [bytes, headers] = [Buffer.from(await request.bytes()), request.headers.toJSON()];
+      new Webhook(NEW).verify(bytes, headers, { jsonParse: false });
+      got.push({ id: headers["webhook-id"], body: bytes.toString("latin1") });
+      return answer(bytes.toString("latin1"));
+    },
+  });
+  const words = ["queue", "push", "t", "w", "--url", node.url, "--to", endpoint.url.href];
+  return {
+    ayder,
+    directory,
+    got,
+    words,
+    push: (env: Record<string, string>, ...flags: string[]) =>
+      runCommand([...words, "--until-empty", ...flags], { env }),
+    [Symbol.asyncDispose]: async () => {
+      void endpoint.stop(true);
+      await node[Symbol.asyncDispose]();
+    },
+  };
+}
+
+test("push settles each job by its reply, past any proxy, and a job keeps its id after a redrive", async () => {
+  const statuses: Record<string, number> = { "\xff\0": 200, gone: 410, broken: 500, busy: 429 };
+  await using it = await setUp((body) => {
+    const headers = body === "busy" ? { "retry-after": "3600" } : {};
+    return new Response(null, { status: statuses[body] ?? 0, headers });
+  });
+  await using proxy = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response() });
+  const env = { HTTP_PROXY: proxy.url.href, http_proxy: proxy.url.href };
+  for (const body of Object.keys(statuses))
+    await it.ayder.produce("t", Buffer.from(body, "latin1"));
+  const file = join(it.directory, "secrets");
+  await Bun.write(file, `${OLD}\n${NEW}\n`);
+
+  const first = await it.push(env, "--secret-file", file);
+  expect([first.code, first.err]).toEqual([0, ""]);
+  expect(first.out).toContain('"reason":"Status 410 from 127.0.0.1:');
+  expect(it.got.map(({ body }) => body).sort()).toEqual([
+    "broken",
+    "broken",
+    "busy",
+    "gone",
+    "\xff\0",
+  ]);
+  expect(await it.ayder.queues.get("t", "w")).toMatchObject({ ready: 0, delayed: 1, dead: 2 });
+
+  await it.ayder.queues.redrive("t", "w");
+  await it.push({ AYDER_WEBHOOK_SECRET: NEW });
+  expect(it.got).toHaveLength(8);
+  expect(new Set(it.got.map(({ id }) => id)).size).toBe(4);
+});
+
+test("wrong options cost no attempt, and a second signal gives a running delivery back", async () => {
+  await using it = await setUp(() => new Promise(() => undefined));
+  await it.ayder.produce("t", "slow");
+
+  const [none, wrong] = await Promise.all([it.push({}), it.push({}, "--secret", "not*base64")]);
+  expect([none.code, wrong.code]).toEqual([64, 64]);
+  expect(none.err).toContain("--secret-file or AYDER_WEBHOOK_SECRET is missing");
+  expect(wrong.output).not.toContain("not*base64");
+
+  await using child = Bun.spawn([...program, ...it.words, "--secret", NEW, "--timeout", "5m"]);
+  await waitUntil("the request has arrived", () => it.got.length === 1);
+  child.kill("SIGINT");
+  child.kill("SIGTERM");
+  await child.exited;
+
+  const { out } = await it.push({}, "--secret", NEW, "--timeout", "50ms");
+  expect(out).toMatch(/"attempt":1,"reason":"No reply from [\d.:]+: Timed out after 50 ms"/);
+});

@@ -5,8 +5,10 @@ import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { $ } from "bun";
+import { Webhook } from "standardwebhooks";
 import { buildClient } from "../../packaging/client.ts";
 import { hasTools } from "../support/available.ts";
+import { makeAuthority } from "../support/certificates/authority.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { startNode } from "../support/process/node.ts";
 
@@ -68,6 +70,42 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
     );
 
     expect(await run("page.js", node.url)).toMatch(output);
+  });
+
+  test("deliver on Node refuses loopback unless it is allowed, and verifies the name of a certificate", async () => {
+    const authority = await makeAuthority(["node1"]);
+    const { caPath, certPath, keyPath } = authority.pathsOf("node1");
+    const [ca, cert, key] = await Promise.all(
+      [caPath, certPath, keyPath].map((it) => Bun.file(it).text()),
+    );
+    authority.clean();
+    const secret = `whsec_${btoa("secret")}`;
+    await using endpoint = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      tls: { cert, key },
+      fetch: async (request) =>
+        Response.json(new Webhook(secret).verify(await request.text(), request.headers.toJSON())),
+    });
+    await using node = await startNode({ dataDir: testDirectory() });
+    await Bun.write(
+      join(app, "deliver.js"),
+      `import { Ayder, deliver } from "ayder-client";
+      const ayder = new Ayder({ nodes: [process.env.AYDER_NODES] });
+      await ayder.topics.create("t");
+      await ayder.produce("t", { n: 1 });
+      const given = { ...${JSON.stringify({ secret, ca })}, resolve: async () => ["127.0.0.1"] };
+      await ayder.work("t", "w", async (job) => {
+        for (const [name, allow] of [["node1", false], ["other", true], ["node1", ["127.0.0.1"]]])
+          console.log(await deliver(job, { ...given, allow, url: "https://" + name + ":${endpoint.port}" })
+            .then(({ status }) => status, (error) => error.cause?.code ?? error.code));
+        job.reject();
+      }, { untilEmpty: true }).done;`,
+    );
+
+    expect(await run("deliver.js", node.url)).toBe(
+      "address_refused\nERR_TLS_CERT_ALTNAME_INVALID\n200\n",
+    );
   });
 
   test.each(["ayder-client", "ayder/client"])(

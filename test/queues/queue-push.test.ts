@@ -68,9 +68,15 @@ test("push settles each job by its reply, past any proxy, and a job keeps its id
   ]);
   expect(await it.ayder.queues.get("t", "w")).toMatchObject({ ready: 0, delayed: 1, dead: 2 });
 
-  await it.ayder.queues.redrive("t", "w");
-  await it.push({ AYDER_WEBHOOK_SECRET: NEW });
-  expect(it.got).toHaveLength(8);
+  // The second and third redrive append copies, because the records are gone.
+  for (const offset of [0, 4, 6]) {
+    const body = JSON.stringify({ topic: "t", partition: 0, before_offset: offset });
+    await it.ayder.cluster.text({ path: "/broker/delete-before", body });
+    await it.ayder.queues.redrive("t", "w");
+    await it.push({ AYDER_WEBHOOK_SECRET: NEW });
+  }
+  expect((await it.ayder.topics.get("t")).partitions[0]?.nextOffset).toBe(8);
+  expect(it.got).toHaveLength(14);
   expect(new Set(it.got.map(({ id }) => id)).size).toBe(4);
 });
 

@@ -3,7 +3,7 @@
 
 import { ColdFailure } from "../../model/cold-reads.ts";
 import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
-import { editedRecord, type PackedRecord } from "../../model/packed-headers.ts";
+import { editedRecord } from "../../model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import type { HeldMessage } from "../../model/queue.ts";
 import { MESSAGE_SETTLED_BYTES, QUEUE_ADVANCED_BYTES, SETTLED } from "../../model/queue-codec.ts";
@@ -11,7 +11,7 @@ import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
-import { copiesOf } from "./batch-records.ts";
+import { copiesOf, type TimedRecord } from "./batch-records.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { ReadRecords } from "./unseen.ts";
@@ -25,7 +25,7 @@ export function readRecord(
   topicId: number,
   partition: number,
   offset: number,
-): Promise<PackedRecord | undefined> {
+): Promise<TimedRecord | undefined> {
   const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
   const batch = read(request);
   // Copy the record at once: the bytes of a read are valid only until the next `await`.
@@ -34,7 +34,7 @@ export function readRecord(
     : Promise.resolve(recordOf(batch, offset));
 }
 
-const recordOf = (batch: RecordBatch, offset: number): PackedRecord | undefined =>
+const recordOf = (batch: RecordBatch, offset: number): TimedRecord | undefined =>
   copiesOf(batch, offset, 1).records[0];
 
 /** Why a work queue cannot dead-letter messages, as a machine-readable code. */
@@ -96,7 +96,7 @@ export class DeadLetters {
   #write(
     queue: Queue,
     message: HeldMessage,
-    record: PackedRecord | undefined,
+    record: TimedRecord | undefined,
     reason: string,
   ): GivenUp {
     const replica = this.#replica;
@@ -121,7 +121,7 @@ export class DeadLetters {
     if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
       return "dead_letter_topic_missing";
     if (replica.gate.diskRefusal !== undefined) return "disk_full";
-    const letter = editedRecord(record, letterHeaders(queue, message, reason));
+    const letter = editedRecord(record, letterHeaders(queue, message, record, reason));
     const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
     const refusal =
       settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);

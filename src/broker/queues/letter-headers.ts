@@ -15,6 +15,7 @@ import {
 } from "../../model/queue.ts";
 import { numberHeader, type RecordCursor } from "../../model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
+import type { TimedRecord } from "./batch-records.ts";
 
 /** Where a dead letter says that it came from. Any writer of the dead-letter topic can say so. */
 export interface Origin {
@@ -24,6 +25,8 @@ export interface Origin {
   readonly offset: number;
 }
 
+/** `partition/offset/timestamp` of the record that a job was first stored as. A copy keeps it, so that its webhook keeps its id. */
+const FIRST_RECORD = "origin_record";
 /** The headers that a dead letter gets in addition to those of its job. */
 const ORIGIN = [
   "origin_topic",
@@ -32,6 +35,7 @@ const ORIGIN = [
   "origin_group",
   "attempts",
   "reason",
+  FIRST_RECORD,
 ];
 /** The prefix under which a dead letter keeps those headers of its job that would mean something else in the letter. */
 const KEPT = "origin_header_";
@@ -40,8 +44,9 @@ const DELAYS = [DELAY_HEADER, NOT_BEFORE_HEADER];
 /** A copy names its own place, so that a worker which passes a job's headers on does not hide the new record from queues. */
 const COPY_OFFSET = "redriven_offset";
 const COPY_TO = "redriven_to";
+const COPY_FROM = "redriven_from";
 const COPY_OFFSET_NAME = encodeText(COPY_OFFSET);
-const isCopyHeader = (name: string): boolean => name === COPY_OFFSET || name === COPY_TO;
+const isCopyHeader = (name: string): boolean => [COPY_OFFSET, COPY_TO, COPY_FROM].includes(name);
 const placeOf = (queue: Queue, partition: number): string => `${queue.topicName}/${partition}/`;
 
 const isTaken = (name: string): boolean =>
@@ -51,8 +56,11 @@ const isTaken = (name: string): boolean =>
 export function letterHeaders(
   queue: Queue,
   { partition, offset, attempts }: HeldMessage,
+  { headers, timestampMs }: TimedRecord,
   reason: string,
 ): HeaderEdit {
+  const [to, at, from] = headerTexts(headers, [COPY_TO, COPY_OFFSET, COPY_FROM]);
+  const isCopy = at === `${offset}` && to === placeOf(queue, partition) + queue.group;
   const origin = [
     queue.topicName,
     partition,
@@ -60,6 +68,7 @@ export function letterHeaders(
     queue.group,
     attempts,
     reason.slice(0, REASON_CHARS_MAX),
+    (isCopy && from) || `${partition}/${offset}/${timestampMs}`,
   ];
   return {
     rename: (name) => (isCopyHeader(name) ? undefined : isTaken(name) ? KEPT + name : name),
@@ -87,8 +96,10 @@ export function originOf(headers: PackedHeaders): Origin | undefined {
 
 /** How the headers of a dead letter become those of a copy of its job, for `queue` alone, at an offset of its topic. */
 export const copyHeaders = (queue: Queue, partition: number, offset: number): HeaderEdit => ({
-  rename: (name) =>
-    ORIGIN.includes(name) ? undefined : name.startsWith(KEPT) ? name.slice(KEPT.length) : name,
+  rename: (name) => {
+    if (ORIGIN.includes(name)) return name === FIRST_RECORD ? COPY_FROM : undefined;
+    return name.startsWith(KEPT) ? name.slice(KEPT.length) : name;
+  },
   added: [
     [COPY_TO, placeOf(queue, partition) + queue.group],
     [COPY_OFFSET, `${offset}`],

@@ -108,8 +108,16 @@ function endpointOf(options: DeliverOptions): {
 }
 
 /** The time and the value tell a record from that at the same offset of another cluster, or of an earlier topic of that name. */
-async function idOf({ topic, group, partition, offset, timestampMs, bytes }: Job): Promise<string> {
-  const place = JSON.stringify([topic, group, partition, offset, timestampMs]);
+async function idOf(job: Job): Promise<string> {
+  const { topic, group, partition, offset, timestampMs, bytes } = job;
+  const { redriven_to: to, redriven_offset: at, redriven_from: from } = job.headers;
+  // The copy that a redrive appends names the first record. Another record with these headers is no copy.
+  const isCopy = at === `${offset}` && to === `${topic}/${partition}/${group}`;
+  const place = JSON.stringify([
+    topic,
+    group,
+    (isCopy && from) || `${partition}/${offset}/${timestampMs}`,
+  ]);
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", joined(place, bytes)), 0, 16);
   return `msg_${Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 }

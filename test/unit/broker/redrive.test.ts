@@ -83,6 +83,7 @@ test("a job whose record is gone comes back as a copy with its headers, at once,
     ["delay-ms", "5000"],
   ] as const;
   jobs.node.produce(jobs.topicId, Uint8Array.of(0, 255), { key: "k", headers: encodeHeaders(own) });
+  const first = `0/0/${jobs.node.broker.now()}`;
   jobs.node.clock.pass(6000);
   finish(jobs, "ack", other);
   finish(jobs, "reject");
@@ -94,9 +95,14 @@ test("a job whose record is gone comes back as a copy with its headers, at once,
   expect(recordAt(jobs, "jobs", 1)).toEqual({
     key: encodeText("k"),
     value: Uint8Array.of(0, 255),
-    headers: ([...own, ["redriven_to", "jobs/0/g"], ["redriven_offset", "1"]] as const).map(
-      textHeader,
-    ),
+    headers: (
+      [
+        ...own,
+        ["redriven_from", first],
+        ["redriven_to", "jobs/0/g"],
+        ["redriven_offset", "1"],
+      ] as const
+    ).map(textHeader),
     isNull: false,
     eventTimeMs: -1,
   });
@@ -129,7 +135,7 @@ test("a letter and its copy keep a null value, the event time, and null, binary 
   expect(redrive(jobs)).toMatchObject({ redriven: 1, copied: 1 });
 
   const copy = recordAt(jobs, "jobs", 1)!;
-  expect({ ...copy, headers: copy.headers.slice(0, -2) }).toEqual(job);
+  expect({ ...copy, headers: copy.headers.slice(0, -3) }).toEqual(job);
   expect([finish(jobs, "ack", other), finish(jobs, "ack")]).toEqual([[], [1]]);
 });
 

@@ -85,6 +85,9 @@ describe("the request", () => {
     const holds = [...records.map((it) => holdOf(it)), holdOf({}, "u"), holdOf({}, "t", "h")];
 
     expect(new Set(await Promise.all(holds.map(idOf))).size).toBe(holds.length);
+    const headers = { redriven_to: "t/0/g", redriven_offset: "9", redriven_from: "0/7/5" };
+    expect(await idOf(holdOf({ offset: 9, headers }))).toBe(await idOf(holdOf()));
+    expect(await idOf(holdOf({ offset: 8, headers }))).toBe(await idOf(holdOf({ offset: 8 })));
     expect(await idOf(holdOf({ attempt: 3, lease: "b" }))).toBe(await idOf(holdOf()));
   });
 

@@ -47,6 +47,8 @@ import { type RecordRead, RecordReads } from "./record-reads.ts";
 import { RetentionPass } from "./retention-pass.ts";
 import { ROCKET_LIMITS, type RocketLimits } from "./rocket/ring.ts";
 import { RocketTopics } from "./rocket/rocket-topics.ts";
+import { Firings } from "./schedules/firings.ts";
+import { type ScheduleApi, Schedules } from "./schedules/schedules.ts";
 import { beginStateHash, hashState } from "./state-hash.ts";
 import { findTime } from "./time-search.ts";
 import { onlyOutcome, type SettingsRequest, TopicChanges } from "./topic-changes.ts";
@@ -80,6 +82,8 @@ export class Broker {
   readonly keyShares: KeyShares;
   readonly queues: QueueApi;
   readonly stalls: Queues["stalls"];
+  readonly schedules: ScheduleApi;
+  readonly firings: Firings;
   readonly sequences: Sequences;
   readonly wantedTopics: Pick<WantedTopics, "create" | "told">;
   readonly relay: Pick<Relay, "ask" | "serve">;
@@ -134,7 +138,10 @@ export class Broker {
     this.queues = queues;
     this.stalls = queues.stalls;
     const keyValues = this.#keyValues;
-    this.#transactions = new Transactions({ ...common, keyValues, queues, keyShares });
+    const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
+    this.schedules = schedules;
+    this.firings = new Firings(replica, schedules, rules, tuning);
+    this.#transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];
     const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
@@ -165,6 +172,7 @@ export class Broker {
         members.tick();
         this.keyShares.tick();
         queues.tick();
+        this.firings.tick();
         this.sequences.tick();
         this.kafkaTransactions.tick();
         this.#numbers.tick();

@@ -37,6 +37,8 @@ export interface ControlLimits {
   readonly groupIdleMsMax: number;
   /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
   readonly waitingMax: number;
+  /** Maximum memory of all schedules and timers. */
+  readonly scheduleBytesMax: number;
   /** Undefined: no token has a scope. */
   readonly shares?: Shares | undefined;
 }

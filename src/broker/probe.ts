@@ -96,6 +96,12 @@ export class NodeProbe {
     return this.#broker.replica.turns.takeWorst();
   }
 
+  /** The number of schedules, and what this node has fired as the leader. */
+  schedules() {
+    const { firings, replica } = this.#broker;
+    return { size: replica.state.schedules.size, ...firings.counts };
+  }
+
   /** The node's memory usage in bytes, by component. */
   memory() {
     const { kv, state, log } = this.#broker.replica;
@@ -105,6 +111,7 @@ export class NodeProbe {
       idempotency_keys: state.keys.memoryBytes,
       groups: this.groupCounts().memoryBytes + this.#broker.newReaders.memoryBytes,
       queues: this.#broker.queues.memoryBytes,
+      schedules: state.schedules.bytes,
       producers: this.#broker.sequences.memoryBytes,
       transactions: this.kafkaTransactions().bytes,
       topic_settings: state.keyed.memoryBytes,

@@ -9,6 +9,7 @@ import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/
 import type { Broker } from "./broker.ts";
 import type { QueueStatus } from "./queues/queues.ts";
 import type { Stall } from "./queues/stalls.ts";
+import type { RefusedFiring } from "./schedules/firings.ts";
 
 /** A topic. `written` counts the records that the log ever had of it; undefined for a rocket topic. */
 export interface TopicFinding {
@@ -19,6 +20,8 @@ export interface TopicFinding {
   readonly bytes: number;
   /** The oldest open transaction that holds its readers back. */
   readonly heldBy: { readonly id: string; readonly ageMs: number } | undefined;
+  /** A firing that the topic refuses. Only the leader has it. */
+  readonly refused?: RefusedFiring | undefined;
 }
 
 interface Reader {
@@ -84,7 +87,8 @@ export class Survey {
       const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
       const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
       const [heldBy, looks] = [this.#heldBy(topic), 1 + (partitions >> 4)];
-      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, looks };
+      const refused = this.broker.firings.refusedIn(topic);
+      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, looks };
       // Only the leader knows the offsets of a rocket topic.
       if (isSealed || this.broker.replica.isLeading) yield* this.#groupsOf(topic);
       for (const queue of state.queues.all(topicId)) yield this.#queueOf(topic, queue);

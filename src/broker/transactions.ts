@@ -9,6 +9,7 @@ import { type Refusal, refuse } from "../model/errors.ts";
 import { firstWrite, type ProduceRequest, requestFor } from "../model/produce.ts";
 import { MESSAGE_SETTLED_BYTES } from "../model/queue-codec.ts";
 import { packTraits } from "../model/record.ts";
+import { encodeRow, type ScheduleChange } from "../model/schedule.ts";
 import type { Shares } from "../model/shares.ts";
 import type {
   Expectation,
@@ -33,6 +34,7 @@ import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
 import { nextPartition } from "./produce.ts";
 import type { HeldInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";
+import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedules.ts";
 
 /** Maximum bytes per operation of a transaction in the outcome that is stored with its idempotency key. */
 const OUTCOME_BYTES = 24;
@@ -49,12 +51,13 @@ interface Placed {
 interface Checked {
   readonly placed: readonly Placed[];
   readonly acked: readonly HeldInQueue[];
+  readonly scheduled: readonly Decided[];
   /** The log time at which the expiry of keys was judged. */
   readonly nowMs: number;
 }
 
 /** The sections of a transaction request. An error names the section that failed. */
-type PartName = "expect" | "produce" | "commit" | "kv" | "settle";
+type PartName = "expect" | "produce" | "commit" | "kv" | "settle" | "schedule" | "unschedule";
 
 /** The broker components that transactions depend on. */
 interface TransactionParts {
@@ -64,6 +67,7 @@ interface TransactionParts {
   readonly members: GroupMembers;
   readonly queues: Queues;
   readonly rules: RecordRules;
+  readonly schedules: Schedules;
   readonly shares: Shares;
   readonly keyShares: KeyGuard;
 }
@@ -87,7 +91,7 @@ export class Transactions {
     transaction: Transaction,
     note: (outcome: TransactionOutcome) => void,
   ): Refusal | undefined {
-    const { replica, keyValues } = this.#parts;
+    const { replica, keyValues, schedules } = this.#parts;
     const gate = replica.gate.refusal;
     if (gate !== undefined) return gate;
     const { idempotencyKey, produce, kv, expect } = transaction;
@@ -108,7 +112,14 @@ export class Transactions {
       const refusal = this.#unmet(expectation, nowMs);
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "expect", i);
     }
-    const placed = this.#place(produce);
+    const scheduled: Decided[] = [];
+    for (const change of transaction.schedules ?? []) {
+      const decided = this.#schedule(change, nowMs);
+      const part = change.op === "cancel" ? "unschedule" : "schedule";
+      if (!decided.ok) return this.#refuse(waiter, decided.error, part, change.part);
+      scheduled.push(decided.value);
+    }
+    const placed = this.#place([...produce, ...scheduled.flatMap(({ record }) => record ?? [])]);
     if (!placed.ok) return this.#refuse(waiter, placed.error.refusal, "produce", placed.error.at);
     for (const [i, commit] of transaction.commit.entries()) {
       const refusal = this.#commitRefusal(commit);
@@ -126,18 +137,27 @@ export class Transactions {
     if (!steps.ok) return this.#refuse(waiter, steps.error.refusal, "kv", steps.error.at);
     const decided = { ...transaction, kv: steps.value };
     // The limits apply to the result, which the last step of each key decides.
-    const over = keyValues.overBudget([...lastSteps(decided.kv).values()]);
+    const rows = scheduled.flatMap(({ write }) => write ?? []);
+    const over =
+      keyValues.overBudget([...lastSteps(decided.kv).values()]) ?? schedules.overBudget(rows);
     if (over !== undefined) return over;
-    const bytes = this.#bytesOf(decided, placed.value);
+    const rowBytes = rows.reduce((sum, row) => sum + entryBytesOf(row), 0);
+    const bytes = this.#bytesOf(decided, placed.value) + rowBytes;
     const tooLarge = replica.gate.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
     for (const [i, step] of decided.kv.entries()) {
       const refusal = keyValues.sizeRefusal(keyValues.bytesOf(step));
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "kv", i);
     }
-    const checked = { placed: placed.value, acked: [...acked.values()], nowMs };
+    const checked = { placed: placed.value, acked: [...acked.values()], scheduled, nowMs };
     this.#write(waiter, decided, checked, bytes, note);
     return undefined;
+  }
+
+  #schedule(change: ScheduleChange, nowMs: number): Result<Decided, Refusal> {
+    const partition = change.op === "set" ? change.schedule.partition : -1;
+    const topic = this.#durableTopic(change.topic, partition);
+    return topic.ok ? this.#parts.schedules.decide(topic.value, change, nowMs) : topic;
   }
 
   /** Turns each addition to a counter into the put of its sum. */
@@ -164,11 +184,11 @@ export class Transactions {
   #write(
     waiter: number,
     transaction: Omit<Transaction, "kv"> & { readonly kv: readonly KvStep[] },
-    { placed, acked, nowMs }: Checked,
+    { placed, acked, scheduled, nowMs }: Checked,
     bytes: number,
     note: (outcome: TransactionOutcome) => void,
   ): void {
-    const { replica, keyValues, groupCommits, queues, rules } = this.#parts;
+    const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#parts;
     const { idempotencyKey, kv, ack } = transaction;
     for (const { topic, partition, request } of placed)
       rules.prepare(topic, partition, request.traits);
@@ -179,6 +199,7 @@ export class Transactions {
       groupCommits.add(id, partition, encodeText(group), offset);
     }
     for (const message of acked) queues.settleHeld(message);
+    for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
     const cas = kv.map((step) => {
       const { current, isExpired } = keyValues.look(step.namespace, step.key, nowMs);
       const isPut = step.value !== undefined;
@@ -192,11 +213,13 @@ export class Transactions {
       produced: placed.map(({ partition, offset }) => ({ partition, offset })),
       cas,
       sums: kv.flatMap(({ added }) => added?.sum ?? []),
+      ...(scheduled.length > 0 && { scheduled: scheduled.flatMap((one) => one.outcome ?? []) }),
     };
     if (idempotencyKey !== undefined) {
       const detail = encodeOutcome(outcome);
       const { produce, commit, settle } = transaction;
-      const name = (produce[0] ?? commit[0] ?? settle[0])?.topic ?? kv[0]?.namespace;
+      const first = produce[0] ?? commit[0] ?? settle[0] ?? transaction.schedules?.[0];
+      const name = first?.topic ?? kv[0]?.namespace;
       const firstOffset = name === undefined ? 0 : markOf(this.#parts.shares.ownerOfName(name));
       const done = { partition: 0, count: 0, firstOffset, detail };
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
@@ -237,6 +260,14 @@ export class Transactions {
     return partition < topic.partitions ? succeed(topic) : fail(noSuchPartition(topic, partition));
   }
 
+  /** Like `#topic`, for a topic that gets records. */
+  #durableTopic(name: string, partition: number): Result<Topic, Refusal> {
+    const found = this.#topic(name, partition);
+    if (!found.ok || found.value.mode === "sealed") return found;
+    const message = `Topic ${name} is kept in memory only: a transaction or a schedule cannot write to it`;
+    return fail(refuse("invalid_parameter", message));
+  }
+
   /** Assigns a partition and an offset to each record of a transaction. */
   #place(
     records: readonly TransactionRecord[],
@@ -245,13 +276,9 @@ export class Transactions {
     /** The next offset by topic and partition, after the earlier records of this transaction. */
     const next = new Map<string, number>();
     for (const [at, record] of records.entries()) {
-      const found = this.#topic(record.topic, record.partition);
+      const found = this.#durableTopic(record.topic, record.partition);
       if (!found.ok) return fail({ refusal: found.error, at });
       const topic = found.value;
-      if (topic.mode !== "sealed") {
-        const message = `Topic ${topic.name} is kept in memory only: a transaction cannot write to it`;
-        return fail({ refusal: refuse("invalid_parameter", message), at });
-      }
       const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
       const name = `${topic.id} ${partition}`;
       const offset = next.get(name) ?? topic.reservedOffset[partition] ?? 0;
@@ -311,7 +338,7 @@ export class Transactions {
       0,
     );
     const keys = transaction.kv.reduce((sum, step) => sum + keyValues.bytesOf(step), 0);
-    const outcome = (transaction.produce.length + transaction.kv.length + 2) * 2 * OUTCOME_BYTES;
+    const outcome = (placed.length + transaction.kv.length + 2) * 2 * OUTCOME_BYTES;
     const acks = transaction.settle.length * MESSAGE_SETTLED_BYTES;
     return records + commits + keys + acks + outcome + rememberedBytes(transaction.idempotencyKey);
   }
@@ -328,7 +355,7 @@ export class Transactions {
     return undefined;
   }
 
-  #print({ expect, produce, commit, kv, settle }: Transaction): void {
+  #print({ expect, produce, commit, kv, settle, schedules = [] }: Transaction): void {
     const print = this.#keys.fingerprint.reset();
     const text = (value: string): void => {
       print.bytes(encodeText(value));
@@ -356,6 +383,11 @@ export class Transactions {
       text(`${namespace} ${ttlMs}`);
       if (by !== undefined) text(`add ${by}`);
       print.bytes(key).bytes(value);
+    }
+    for (const one of schedules) {
+      text(`${one.op} ${one.topic} ${one.name}`);
+      if (one.op === "set")
+        print.bytes(encodeRow({ ...one.schedule, dueMs: 0, lastMs: 0, late: 0 }));
     }
   }
 }

@@ -186,6 +186,16 @@ export interface BrokerTuning {
   /** The leader forgets a transactional id after this time without a transaction. */
   readonly transactionalIdIdleMsMax: number;
 
+  // -- schedules
+  /** The work of one tick, in firings of small records: about 5 ms. */
+  readonly firingWorkMax: number;
+  /** Milliseconds after which a firing that was not applied is tried again. */
+  readonly firingAgainMs: number;
+  /** With `missed: "all"`, a schedule that has not caught up after so many firings goes on with its last due time. */
+  readonly lateFiringsMax: number;
+  /** Milliseconds for which a timer is remembered after it has fired. Setting it again renews at least half of that. */
+  readonly firedTimerKeptMs: number;
+
   // -- limits of backups
   readonly backupsMax: number;
   /** Size in bytes of the buffer that one backup reads files into. */
@@ -297,6 +307,11 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   listedIdsMax: 20_000,
   transactionalIdBytesMax: 512,
   transactionalIdIdleMsMax: 7 * 86_400_000,
+
+  firingWorkMax: 1000,
+  firingAgainMs: 1000,
+  lateFiringsMax: 100_000,
+  firedTimerKeptMs: 14 * 86_400_000,
 
   backupsMax: 2,
   backupPieceBytes: 256 << 10,

@@ -3,6 +3,7 @@
 
 import { fail } from "../lib/result.ts";
 import { refuse } from "../model/errors.ts";
+import type { ScheduleRow } from "../model/schedule.ts";
 import { NO_SETTINGS } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { FoundGroup } from "./groups/group-finder.ts";
@@ -139,6 +140,17 @@ export const WAITING_BROKER = {
     lease: () => ({ leased: refused(), leave: nothing }),
     settle: refused,
     resend: refused,
+  },
+  schedules: {
+    get: nothing,
+    list: none,
+    count: () => 0,
+    view: (_: number, name: string, row: ScheduleRow) => ({
+      ...row,
+      name,
+      nextMs: [],
+      refusal: REFUSAL,
+    }),
   },
   deleteBefore: refused,
   setRetention: refused,

@@ -68,6 +68,7 @@ export interface Config {
   readonly keysMax: number;
   /** Memory limit of the key-value store in bytes, for keys and values. */
   readonly keyBytesMax: number;
+  readonly scheduleBytesMax: number;
   readonly createsTopics: boolean;
   /** The highest feature level to which this node lets the log be upgraded. The level determines which commands the log may contain. */
   readonly featureLevelMax: number;
@@ -188,6 +189,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     groupIdleMsMax: settings.RF_GROUP_IDLE_MS,
     keysMax: settings.RF_SHARED_ENTRIES ?? Math.ceil(keyBytesMax / BYTES_PER_KEY),
     keyBytesMax,
+    scheduleBytesMax: settings.RF_SCHEDULE_BYTES,
     createsTopics: settings.RF_AUTO_CREATE_TOPICS,
     featureLevelMax: settings.RF_FEATURE_LEVEL_MAX ?? FEATURE_LEVEL,
     rocket: {

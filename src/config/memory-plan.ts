@@ -31,6 +31,7 @@ const KEY_OWNER_BYTES = 4;
 interface MemorySettings {
   readonly memoryBytes: number;
   readonly keyBytesMax: number;
+  readonly scheduleBytesMax: number;
   readonly rocket: { readonly bytesMax: number };
   readonly inflightBytesMax: number;
   readonly idempotencyKeysMax: number;
@@ -65,6 +66,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
       GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
     ),
     queues: withReserves(config, QUEUE_BYTES),
+    schedules: withReserves(config, config.scheduleBytesMax),
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,
     ...(config.kafka && { transactions: withReserves(config, TRANSACTION_BYTES) }),
@@ -73,7 +75,8 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
 
 /**
  * Warns about settings that allow more memory than there is. Groups, queues, producers, transactions and the key map are left out:
- * no setting lowers their limits, so the operator of a small node could not remove the warning.
+ * no setting lowers their limits, so the operator of a small node could not remove the warning. So are schedules,
+ * which most nodes do not use.
  * @param queryBytes The value of `RF_QUERY_BYTES`, if it is set.
  */
 export function memoryNotices(

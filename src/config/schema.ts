@@ -244,6 +244,12 @@ export const ConfigSchema = v.object({
     1024 * 1024 * MIB,
     "Memory in bytes for the keys and values of the key-value store. Default: a quarter of the machine's memory. Set the same value on all nodes of a cluster.",
   ),
+  RF_SCHEDULE_BYTES: size(
+    256 * MIB,
+    MIB,
+    64 * 1024 * MIB,
+    "Memory in bytes for schedules and timers. The default holds a million timers of 140 bytes of name and record. Set the same value on all nodes of a cluster.",
+  ),
   RF_FEATURE_LEVEL_MAX: wholeNumber(
     undefined,
     0,

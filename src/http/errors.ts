@@ -34,6 +34,7 @@ const TABLE: Readonly<
   not_found: facts(404, "Nothing is stored under this name"),
   topic_not_found: facts(404, "Topic does not exist"),
   partition_not_found: facts(404, "Partition does not exist"),
+  schedule_not_found: facts(404, "Schedule does not exist"),
   route_not_found: facts(404, "No route has this path"),
   method_not_allowed: facts(405, "Route does not support this method"),
   cas_mismatch: facts(409, "Current value is not the expected one"),

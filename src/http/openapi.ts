@@ -26,6 +26,7 @@ const TAGS: Readonly<Record<RouteDoc["tag"], string>> = {
   records: "Produce and consume records",
   groups: "Consumer groups and their committed offsets",
   queues: "Work queues: messages are handed out one by one",
+  schedules: "Schedules and timers, which write a record at due times",
   retention: "Retention rules and deletion of records",
   streams: "Queries and joins over records",
   keys: "A key-value store: compare-and-set, time to live, watch",

@@ -45,6 +45,7 @@ export interface RouteDoc {
     | "records"
     | "groups"
     | "queues"
+    | "schedules"
     | "retention"
     | "streams"
     | "keys"

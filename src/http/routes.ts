@@ -24,6 +24,7 @@ import { queueListRoutes } from "./routes/queue-lists.ts";
 import { queueSteeringRoutes } from "./routes/queue-steering.ts";
 import { queueRoutes } from "./routes/queues.ts";
 import { retentionRoutes } from "./routes/retention.ts";
+import { scheduleRoutes } from "./routes/schedules.ts";
 import { sqlRoutes } from "./routes/sql.ts";
 import { streamRoutes } from "./routes/streams.ts";
 import { tailRoutes } from "./routes/tail.ts";
@@ -47,6 +48,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...queueRoutes(services),
     ...queueSteeringRoutes(services),
     ...queueListRoutes(services),
+    ...scheduleRoutes(services),
     ...retentionRoutes(services),
     ...streamRoutes(services),
     ...sqlRoutes(services),

@@ -11,6 +11,7 @@ import { kafkaMetrics } from "./kafka.ts";
 import { memoryMetrics } from "./memory.ts";
 import { processMetrics } from "./process.ts";
 import { type QueueSample, queueMetrics } from "./queues.ts";
+import { scheduleMetrics } from "./schedules.ts";
 import { counter, counters, gauge, gauges, histograms, type Sample } from "./series.ts";
 import { shareMetrics } from "./shares.ts";
 
@@ -57,6 +58,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...topicMetrics(sources, limits),
     ...groupMetrics(sources),
     ...queueMetrics(() => queues),
+    ...scheduleMetrics(() => sources.node().schedules()),
     ...keyMetrics(sources),
     ...memoryMetrics(sources),
     ...shareMetrics(sources.shares),

@@ -16,6 +16,7 @@ export const ERROR_CODES = [
   "not_found",
   "topic_not_found",
   "partition_not_found",
+  "schedule_not_found",
   "route_not_found",
   "method_not_allowed",
   "cas_mismatch",

@@ -56,6 +56,8 @@ export const FEATURE = {
   uploadReports: 4,
   /** Feature: a pack can be replaced by a successor without its deleted records, which readers find by listing. */
   packSuccessors: 4,
+  /** Feature: topics have schedules and timers (`schedule.ts`). */
+  schedules: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -39,6 +39,8 @@ export const KEYED_TABLE = {
   timeMarks: 15,
   /** The cluster's claims to its folder in the bucket, as JSON (`bucket/backup/claims.ts`). */
   bucketClaims: 16,
+  /** A schedule or a timer with its progress, under its name (`schedule.ts`). */
+  schedule: 17,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -1,6 +1,7 @@
 // A transaction, as the HTTP API passes it to the broker: conditions and changes. Either all changes are made, in one log entry, or none.
 
 import type { Ack, PlainRecord } from "./produce.ts";
+import type { ScheduleChange, ScheduleOutcome } from "./schedule.ts";
 
 /** A precondition of a transaction, which must hold before anything is changed. */
 export type Expectation =
@@ -66,8 +67,21 @@ export interface Transaction {
   readonly commit: readonly TransactionCommit[];
   readonly kv: readonly TransactionKey[];
   readonly settle: readonly TransactionAck[];
+  /** Each names another schedule. */
+  readonly schedules?: readonly ScheduleChange[];
   readonly ack: Ack;
 }
+
+/** A transaction without parts, for the caller to fill in. */
+export const EMPTY_TRANSACTION: Transaction = {
+  idempotencyKey: undefined,
+  expect: [],
+  produce: [],
+  commit: [],
+  kv: [],
+  settle: [],
+  ack: "configured",
+};
 
 /** The outcome of a transaction, part by part in the order of the request. */
 export interface TransactionOutcome {
@@ -78,6 +92,8 @@ export interface TransactionOutcome {
   readonly cas: readonly number[];
   /** The sum of each addition to a counter. */
   readonly sums?: readonly number[];
+  /** For each schedule that was set or cancelled. A repeat by idempotency key has none. */
+  readonly scheduled?: readonly ScheduleOutcome[];
 }
 
 /** Maximum number of parts of one transaction: the leader checks all of them in one turn of the event loop. */

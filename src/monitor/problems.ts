@@ -30,6 +30,7 @@ export const KINDS = {
   queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],
   jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],
   jobs_lost: ["critical", "concepts/queues#retention"],
+  schedule_refused: ["critical", "concepts/webhooks#missed-and-refused-firings"],
   bucket_unreachable: ["critical", "operating/bucket#when-the-bucket-fails"],
   bucket_owner_unclear: ["warning", "operating/bucket#two-clusters-one-bucket"],
   bucket_fenced: ["critical", "operating/bucket#two-clusters-one-bucket"],

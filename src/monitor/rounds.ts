@@ -140,7 +140,12 @@ export class Rounds {
     this.#next.problems = worstFirst(this.#next.problems).slice(0, PROBLEMS_MAX);
   }
 
-  #topic({ topicId, topic, bytes, written: logged, heldBy }: TopicFinding): void {
+  #topic({ topicId, topic, bytes, written: logged, heldBy, refused }: TopicFinding): void {
+    if (refused !== undefined) {
+      const { code, message: cause = code } = refused.refusal;
+      const message = `Schedule ${shortened(refused.name)} of ${topic} is due and cannot fire. ${cause}.`;
+      this.#next.problems.push(problem("schedule_refused", { topic }, message));
+    }
     if (heldBy !== undefined && heldBy.ageMs > TRANSACTION_MS_MAX) {
       const age = counted(Math.floor(heldBy.ageMs / 60_000), "minute");
       const message = `Transaction ${shortened(heldBy.id)} has been open for ${age}, and holds back the readers of ${topic}.`;

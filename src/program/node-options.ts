@@ -107,6 +107,7 @@ export function createNode(
       groupsMax: limits.GROUPS_MAX,
       groupIdleMsMax: config.groupIdleMsMax,
       waitingMax: limits.WAITERS_MAX,
+      scheduleBytesMax: config.scheduleBytesMax,
       keysMax: config.keysMax,
       bytesMax: config.keyBytesMax,
       namespacesMax: limits.NAMESPACES_MAX,

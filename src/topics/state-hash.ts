@@ -53,6 +53,7 @@ export class TopicsHash {
     state.queues.addTo(sum);
     state.keyed.addTo(sum);
     state.groupRows.addTo(sum);
+    state.schedules.addTo(sum);
     state.ids.addTo(sum);
     state.transactions.addTo(sum);
     this.#producers = state.producers.snapshot();

@@ -35,6 +35,7 @@ import { PackTable } from "./packs.ts";
 import { ProducerTable } from "./producers.ts";
 import { QueueTable } from "./queues.ts";
 import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
+import { ScheduleTable } from "./schedules.ts";
 import { parseSettings } from "./settings.ts";
 import { addPartitions, newTopic, type Topic } from "./topic.ts";
 import { renewStableEnd, TransactionTable } from "./transactions.ts";
@@ -52,6 +53,7 @@ export class TopicsState {
   readonly producers = new ProducerTable();
   readonly transactions = new TransactionTable();
   readonly ids: IdTable;
+  readonly schedules: ScheduleTable;
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
   topicIdMax = 0;
@@ -77,6 +79,7 @@ export class TopicsState {
     this.queues = new QueueTable(whole);
     this.keys = new KeyWindow(whole);
     this.ids = new IdTable(whole);
+    this.schedules = new ScheduleTable(whole);
   }
 
   /** Whether the log contains the cluster-wide settings. The first leader writes them into a new log. */
@@ -351,6 +354,7 @@ export class TopicsState {
     const { table } = command;
     if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
     if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
+    if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
     if (table === KEYED_TABLE.transactionRange)
       return void (topic && this.transactions.applyRange(command, topic));
     this.keyed.apply(command);
@@ -414,6 +418,7 @@ export class TopicsState {
     this.queues.forgetTopic(topicId);
     this.keyed.forgetTopic(topicId);
     this.groupRows.forgetTopic(topicId);
+    this.schedules.forgetTopic(topicId);
     this.packs.changed(topicId);
     this.producers.forgetTopic(topicId);
     this.transactions.forgetTopic(topic);

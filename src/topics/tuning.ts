@@ -20,6 +20,8 @@ export interface TopicsTuning {
   readonly queueMovedMax: number;
   /** Number of settled queue messages whose lease a node remembers, to answer repeated acknowledgements. */
   readonly settlementsKept: number;
+  /** Bytes of a memory page for schedules. At least 256. */
+  readonly schedulePageBytes: number;
 }
 
 /** The production sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
@@ -32,4 +34,5 @@ export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   queueHeapMin: 16,
   queueMovedMax: 1000,
   settlementsKept: 1 << 16,
+  schedulePageBytes: 1 << 16,
 });

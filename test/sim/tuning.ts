@@ -153,6 +153,11 @@ const BROKER: Choices<BrokerTuning> = {
   newReadersBytesMax: [],
   newReadersToldBytes: [],
 
+  firingWorkMax: [],
+  firingAgainMs: [],
+  lateFiringsMax: [],
+  firedTimerKeptMs: [],
+
   backupsMax: [],
   backupPieceBytes: [],
   hashStepItems: [1, 3],
@@ -196,6 +201,7 @@ const TOPICS: Choices<NonNullable<NodeTuning["topics"]>> = {
   queueHeapMin: [1],
   queueMovedMax: [1, 3],
   settlementsKept: [1, 10],
+  schedulePageBytes: [],
 };
 
 const KV: Choices<NonNullable<NodeTuning["kv"]>> = {

@@ -6,14 +6,13 @@ import { JSON_DEPTH_MAX, type Json, parseExactJson, writeJson } from "../../lib/
 import { type JsonShape, type MeasuredJson, measureJson } from "../../lib/json-shape.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { invalidParameter } from "../../model/invalid-parameter.ts";
 import { TRANSACTION_PARTS_MAX } from "../../model/transaction.ts";
 import { tooLarge } from "../../serving/mod.ts";
-import { HEADERS_RULE, isHeaderObject } from "../record-headers.ts";
 import { bodyAsUtf8, parseBody } from "../schemas/body-text.ts";
 import { checkParsed } from "../schemas/check.ts";
 import { jsonLimitsOf, shapeRefusal } from "../schemas/json-limits.ts";
 import { TransactionBody } from "../schemas/keys.ts";
+import { sentHeaders } from "./record-parts.ts";
 
 /** The validated body of a transaction, in which lists and objects in `value` have become their compact text. */
 export type TransactionRead = Result<
@@ -87,21 +86,18 @@ export function* readTransaction(
   return read.ok && warnings?.length ? succeed({ ...read.value, warnings }) : read;
 }
 
-/** Puts back the headers as they were sent: Valibot drops members with the names `constructor`, `prototype` and `__proto__`. */
+/** Puts back the headers as they were sent. */
 function withAllHeaders(
   checked: InferOutput<typeof TransactionBody>,
   sent: unknown,
 ): TransactionRead {
-  const { produce = [] } = sent as { readonly produce?: readonly { readonly headers?: unknown }[] };
-  for (const [at, part] of (checked.produce ?? []).entries()) {
-    const headers = produce[at]?.headers;
-    if (headers === undefined) continue;
-    // Valibot also takes a list for an object, with its indexes as names.
-    const all = { ...headers };
-    if (!isHeaderObject(all))
-      return fail(invalidParameter(`produce.${at}.headers`, headers, HEADERS_RULE));
-    part.headers = all;
-  }
+  for (const list of ["produce", "schedule"] as const)
+    for (const [at, part] of (checked[list] ?? []).entries()) {
+      const own = (sent as Readonly<Record<typeof list, readonly unknown[]>>)[list][at];
+      const headers = sentHeaders(own, `${list}.${at}.headers`);
+      if (!headers.ok) return headers;
+      if (headers.value !== undefined) part.headers = headers.value;
+    }
   return succeed(checked);
 }
 
@@ -165,14 +161,14 @@ const lengthOf = (list: unknown): number => (Array.isArray(list) ? list.length :
 /** Counts the parts of a body that is not validated yet. Each lease in `settle` and each offset in `commit` is one part. */
 function partsRefusal(body: unknown): Refusal | undefined {
   if (!isContainer(body)) return undefined;
-  const { expect, produce, commit, kv, settle } = body;
+  const { expect, produce, commit, kv, settle, schedule, unschedule } = body;
   const leases = Array.isArray(settle)
     ? settle.map((one: { ack?: unknown } | null) => one?.ack)
     : [];
   const offsets = (Array.isArray(commit) ? commit : []).map((one: { offsets?: unknown } | null) =>
     isContainer(one?.offsets) ? Object.keys(one.offsets).slice(1) : [],
   );
-  const lists = [expect, produce, commit, kv, ...leases, ...offsets];
+  const lists = [expect, produce, commit, kv, schedule, unschedule, ...leases, ...offsets];
   const parts = lists.reduce<number>((sum, list) => sum + lengthOf(list), 0);
   if (parts <= TRANSACTION_PARTS_MAX) return undefined;
   return refuse(

@@ -3,12 +3,11 @@
 import type * as v from "valibot";
 import { limits } from "../../config/mod.ts";
 import { decodeText, encodeText } from "../../lib/bytes.ts";
-import { type Json, writeJson } from "../../lib/json.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
+import { unitWarnings } from "../../lib/time-number.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { headerBytes, parseHeaderList, textHeader } from "../../model/header-list.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
-import { DUPLICATE, type PlainRecord } from "../../model/produce.ts";
+import { DUPLICATE } from "../../model/produce.ts";
 import type {
   Expectation,
   Transaction,
@@ -18,17 +17,12 @@ import type {
 } from "../../model/transaction.ts";
 import { type Grant, namespaceRefusal, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { isLabel, isName, NAME_RULE } from "../../topics/mod.ts";
+import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
+import { scheduleChangesOf } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { isKey } from "../key-path.ts";
-import {
-  type Delay,
-  delayWarning,
-  HEADERS_RULE,
-  isShortList,
-  LIST_RULE,
-  listedRecord,
-} from "../record-headers.ts";
+import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
 import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
 import { warningsFor } from "../reply/warnings.ts";
 import type { Route, RouteDoc } from "../route.ts";
@@ -47,7 +41,7 @@ const DOC: RouteDoc = {
   id: "transact",
   summary: "Run a transaction",
   description:
-    "Checks all conditions in `expect` first. Then it applies `produce`, `commit`, `kv` and `settle` atomically, as one log entry. When the transaction is refused, `failed` names the part that caused it.",
+    "Checks all conditions in `expect` first. Then it applies `produce`, `commit`, `kv`, `settle`, `schedule` and `unschedule` atomically, as one log entry. When the transaction is refused, `failed` names the part that caused it.",
   tag: "records",
   access: "write",
   query: TransactionQuery,
@@ -112,6 +106,7 @@ class Transactor implements WriteHandler {
       ...misspelt.value,
       ...(read.value.warnings ?? []),
       ...warningsOf(broker, read.value.produce ?? []),
+      ...(read.value.schedule ?? []).flatMap((one) => unitWarnings("at_ms", one.at_ms)).slice(0, 1),
     ]);
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
@@ -144,15 +139,15 @@ class Transactor implements WriteHandler {
     return read;
   }
 
-  #tooLarge({ produce, kv }: Transaction): Refusal | undefined {
+  #tooLarge({ produce, kv, schedules = [] }: Transaction): Refusal | undefined {
     const { broker, config } = this.#services;
+    const maxOf = ({ topic }: { readonly topic: string }): number =>
+      valueBytesMaxOf(config, broker.topic(topic));
+    const set = schedules.flatMap((one) => (one.op === "set" ? one : []));
     for (const [part, values, maxima] of [
-      [
-        "produce",
-        produce,
-        produce.map(({ topic }) => valueBytesMaxOf(config, broker.topic(topic))),
-      ],
+      ["produce", produce, produce.map(maxOf)],
       ["kv", kv, kv.map(() => config.recordBytesMax)],
+      ["schedule", set.flatMap(({ schedule }) => schedule.record ?? []), set.map(maxOf)],
     ] as const) {
       const at = values.findIndex(({ value }, i) => (value?.length ?? 0) > (maxima[i] ?? 0));
       const bytesMax = maxima[at];
@@ -169,12 +164,6 @@ class Transactor implements WriteHandler {
 }
 
 type ProducePart = NonNullable<v.InferOutput<typeof TransactionBody>["produce"]>[number];
-
-/** The delay of a record; undefined when it has none. */
-const delayOf = (part: Pick<ProducePart, "delay_ms" | "not_before_ms">): Delay | undefined =>
-  (part.delay_ms ?? part.not_before_ms) === undefined
-    ? undefined
-    : { delayMs: part.delay_ms ?? -1, notBeforeMs: part.not_before_ms ?? -1 };
 
 /** The warnings about records that retention may delete before they are due, each once. */
 function warningsOf(broker: HttpServices["broker"], parts: readonly ProducePart[]): string[] {
@@ -194,9 +183,6 @@ function wideHeaders({ produce = [] }: v.InferOutput<typeof TransactionBody>): R
   if (at < 0) return undefined;
   return invalidParameter(`produce.${at}.headers`, produce[at]?.headers, HEADERS_RULE);
 }
-
-const failedPart = (refusal: Refusal, part: string, at: number): Result<never, Refusal> =>
-  fail({ ...refusal, fields: { ...refusal.fields, failed: { [part]: at } } });
 
 /** Builds the broker's `Transaction` from a validated request body. */
 function transactionOf(
@@ -227,11 +213,13 @@ function transactionOf(
   const settle = (body.settle ?? []).flatMap(({ topic, group, ack }) =>
     ack.map((lease) => ({ topic, group, lease })),
   );
-  if (produce.length + commit.length + kv.length + settle.length === 0) {
+  const schedules = scheduleChangesOf(body);
+  if (!schedules.ok) return schedules;
+  if ([produce, commit, kv, settle, schedules.value].every(({ length }) => length === 0)) {
     return fail(
       refuse(
         "missing_fields",
-        "A transaction must have at least one of produce, commit, kv and settle",
+        "A transaction must have at least one of produce, commit, kv, settle, schedule and unschedule",
       ),
     );
   }
@@ -281,55 +269,9 @@ function transactionOf(
     commit,
     kv: keys,
     settle,
+    schedules: schedules.value,
     ack,
   });
-}
-
-/** Encodes the record of a part. @param wideBytesMax A record of up to this size may exceed the limits of a key and of `header_list`. */
-function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainRecord, Refusal> {
-  const { key: text, key_b64: base64, header_list: list, event_time_ms: eventTimeMs = -1 } = part;
-  // `"value":null` is the JSON text, as it was before records could be null.
-  const isNull = part.value_b64 === null;
-  const value = contentOf(part.value, part.value_b64 === null ? "" : part.value_b64);
-  const key = text === undefined ? fromBase64(base64) : encodeText(text);
-  if (value === undefined || key === null) return fail(BAD_VALUE);
-  if (text !== undefined && base64 !== undefined) return fail(BAD_VALUE);
-  const headers = list ? parseHeaderList(list) : Object.entries(part.headers ?? {}).map(textHeader);
-  if (headers === undefined) return fail(invalidParameter("header_list", list, LIST_RULE));
-  const keyBytes = key?.length ?? 0;
-  if (wideBytesMax === 0 || keyBytes + headerBytes(headers) + value.length > wideBytesMax) {
-    if (keyBytes > limits.KEY_BYTES_MAX) return fail(LONG_KEY);
-    if (list && !isShortList(headers))
-      return fail(invalidParameter("header_list", list, LIST_RULE));
-  }
-  return succeed(listedRecord({ key, headers, value, isNull, eventTimeMs }, delayOf(part)));
-}
-
-const BAD_VALUE = refuse(
-  "invalid_parameter",
-  "Specify a value either in value or as base64 in value_b64, and a key either in key or in key_b64",
-);
-
-const LONG_KEY = refuse(
-  "invalid_parameter",
-  `A record key must have at most ${limits.KEY_BYTES_MAX} bytes`,
-);
-
-/** The bytes of a value that a transaction gives as JSON or as base64; undefined when neither or both are given, or the base64 is invalid. */
-function contentOf(value: unknown, base64: string | undefined): Uint8Array | undefined {
-  if ((value === undefined) === (base64 === undefined)) return undefined;
-  if (value === undefined) return fromBase64(base64) ?? undefined;
-  return encodeText(typeof value === "string" ? value : writeJson(value as Json));
-}
-
-/** Decodes base64. Returns null when the text is invalid. */
-function fromBase64(text: string | undefined): Uint8Array | undefined | null {
-  if (text === undefined) return undefined;
-  try {
-    return Uint8Array.fromBase64(text);
-  } catch {
-    return null;
-  }
 }
 
 const KEY_RULE = "must be namespace/key, with % and / in the namespace percent-encoded";
@@ -360,8 +302,8 @@ function isRepeat(one: KeyPart, earlier: KeyPart | undefined): boolean {
 
 /** Returns why the token does not permit access to the topics and namespaces of a transaction; undefined when it does. */
 function refusalOf(grant: Grant | undefined, transaction: Transaction): Refusal | undefined {
-  const { expect, produce, commit, kv, settle } = transaction;
-  const topics = [...produce, ...commit, ...settle].map(({ topic }) => topic);
+  const { expect, produce, commit, kv, settle, schedules = [] } = transaction;
+  const topics = [...produce, ...commit, ...settle, ...schedules].map(({ topic }) => topic);
   const namespaces = kv.map(({ namespace }) => namespace);
   for (const one of expect) {
     if (one.kind === "key") namespaces.push(one.namespace);

@@ -18,6 +18,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   resumeQueue: {},
   discardJobs: { key: "customer-7" },
   redrive: { from: "failed" },
+  setSchedule: { at_ms: 4_102_444_800_000, value: { task: "invoices" } },
   deleteBefore: { topic: "orders", partition: 0, before_offset: 1 },
   setRetention: { topic: "orders", ttl_ms: 604_800_000 },
   collect: { max_age_ms: 604_800_000 },

@@ -4,6 +4,7 @@ import * as v from "valibot";
 import { limits } from "../../config/mod.ts";
 import { HEADER_LIST_RULE } from "../../model/header-list.ts";
 import { KV_KEY_BYTES_MAX, KV_TTL_MS_MAX } from "../../model/kv.ts";
+import { EVERY_MS_MIN } from "../../model/schedule.ts";
 import { committer } from "./members.ts";
 import {
   anyCase,
@@ -219,6 +220,32 @@ export const recordMembers = {
   value_b64: v.optional(v.nullable(base64InBody("The value as base64; `null`: a tombstone."))),
 };
 
+const { partition, key, key_b64, headers, header_list, value_b64 } = recordMembers;
+
+/** Schema of the JSON body that sets a schedule. */
+export const ScheduleBody = v.object({
+  cron: v.optional(
+    shortTextInBody(1, 500, "A cron expression of five fields, or of six with seconds first."),
+  ),
+  time_zone: v.optional(shortTextInBody(1, 100, "The IANA time zone of `cron`; UTC by default.")),
+  every_ms: v.optional(
+    integerInBody(EVERY_MS_MIN, KV_TTL_MS_MAX, "The period in milliseconds, counted from now."),
+  ),
+  at_ms: v.optional(timeInBody("The time of a timer, in milliseconds since 1970. It fires once.")),
+  missed: v.optional(
+    v.pipe(
+      anyCase(v.picklist(["last", "all"], "must be last or all")),
+      v.description("Which due times fire after an outage; `last` by default."),
+    ),
+  ),
+  ...{ partition, key, key_b64, headers, header_list, value: value.value, value_b64 },
+});
+
+const scheduleName = {
+  topic: nameInBody("Name of the topic."),
+  name: labelInBody("Name of the schedule."),
+};
+
 /** URL parameters of a transaction. */
 export const TransactionQuery = v.object({
   timeout_ms: PutKeyQuery.entries.timeout_ms,
@@ -297,6 +324,8 @@ export const TransactionBody = v.object({
       ),
     ),
   ),
+  schedule: v.optional(v.array(v.object({ ...scheduleName, ...ScheduleBody.entries }))),
+  unschedule: v.optional(v.array(v.object(scheduleName))),
   kv: v.optional(
     v.array(
       v.union(

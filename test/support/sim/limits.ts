@@ -10,6 +10,7 @@ export const BROKER_LIMITS = {
   groupsMax: 1000,
   groupIdleMsMax: 0,
   waitingMax: 1000,
+  scheduleBytesMax: 1 << 26,
   keysMax: 10_000,
   bytesMax: 1 << 26,
   namespacesMax: 100,

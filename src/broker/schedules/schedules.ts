@@ -1,0 +1,263 @@
+// Decides changes of schedules on the leader, as parts of transactions, and shows schedules on every node.
+
+import { decodeLatin1, decodeText, encodeText } from "../../lib/bytes.ts";
+import { fail, type Result, succeed } from "../../lib/result.ts";
+import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import { FEATURE } from "../../model/features.ts";
+import { invalidParameter } from "../../model/invalid-parameter.ts";
+import { KEYED_FIXED_BYTES, KEYED_TABLE } from "../../model/keyed-commands.ts";
+import { editedRecord } from "../../model/packed-headers.ts";
+import type { PlainRecord } from "../../model/produce.ts";
+import { RECORD_HAS_NULL_HEADERS } from "../../model/record.ts";
+import {
+  decodeRow,
+  encodeRow,
+  noSuchSchedule,
+  SCHEDULE_HEADER,
+  type Schedule,
+  type ScheduleChange,
+  type ScheduleOutcome,
+  type ScheduleRow,
+  type ScheduleView,
+} from "../../model/schedule.ts";
+import type { SharedLimit, Shares } from "../../model/shares.ts";
+import type { TransactionRecord } from "../../model/transaction.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
+import { scheduleBytes, type Topic } from "../../topics/mod.ts";
+import { contentBytes, settingsRefusal } from "../record-rules.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { dueTimesOf } from "./due-times.ts";
+
+const TOO_EARLY = refuse(
+  "upgrade_pending",
+  "Cannot store schedules yet: some nodes of the cluster run an older version that does not support them",
+);
+const NEXT_SHOWN = 3;
+const NO_BYTES = new Uint8Array(0);
+
+/** A change of one schedule's stored value; `after` is undefined for a removal. */
+export interface RowWrite {
+  readonly topic: Topic;
+  readonly name: Uint8Array;
+  readonly before: Uint8Array | undefined;
+  readonly after: Uint8Array | undefined;
+}
+
+/** What a part of a transaction does. */
+export interface Decided {
+  readonly outcome?: ScheduleOutcome;
+  readonly write?: RowWrite | undefined;
+  /** The record that it writes now. */
+  readonly record?: TransactionRecord;
+}
+
+/** What the HTTP API may ask. */
+export type ScheduleApi = Pick<Schedules, "get" | "list" | "count" | "view">;
+
+/** The record of a firing. */
+export function firingOf(name: string, record: PlainRecord, eventTimeMs: number): PlainRecord {
+  const { key, value, headers: bytes = NO_BYTES, traits } = record;
+  const headers = { bytes, flags: traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0 };
+  return editedRecord(
+    { key, value, headers, isNull: traits?.isNull === true, eventTimeMs },
+    {
+      rename: (header) => (header === SCHEDULE_HEADER ? undefined : header),
+      added: [[SCHEDULE_HEADER, name]],
+    },
+  );
+}
+
+/** Bytes that a write takes in a log entry. */
+export const entryBytesOf = ({ name, after }: RowWrite): number =>
+  COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + name.length + (after?.length ?? 0);
+
+const growthOf = ({ name, before, after }: RowWrite): number =>
+  (after === undefined ? 0 : scheduleBytes(name.length, after.length)) -
+  (before === undefined ? 0 : scheduleBytes(name.length, before.length));
+
+const pendingKey = (topicId: number, name: Uint8Array): string =>
+  `${topicId} ${decodeLatin1(name)}`;
+
+/** The schedules of one broker. */
+export class Schedules {
+  readonly #replica: Replica;
+  readonly #shares: Shares;
+  readonly #tuning: BrokerTuning;
+  readonly #limit: SharedLimit;
+  readonly #pending: Pending<Pick<RowWrite, "after">>;
+
+  constructor(replica: Replica, shares: Shares, bytesMax: number, tuning: BrokerTuning) {
+    const { state } = replica;
+    this.#replica = replica;
+    this.#shares = shares;
+    this.#tuning = tuning;
+    this.#pending = replica.leadership.pending();
+    this.#limit = shares.limit({
+      name: "schedule_bytes",
+      max: bytesMax,
+      setting: "RF_SCHEDULE_BYTES",
+      total: () => state.schedules.bytes + this.#pending.weight,
+      parts: () =>
+        Array.from(state.schedules.usage(), ([topicId, bytes]) => [
+          shares.ownerOfName(state.byId(topicId)?.name ?? ""),
+          bytes,
+        ]),
+    });
+  }
+
+  /** Whether an unapplied entry changes a schedule. */
+  isChanging(topicId: number, name: Uint8Array): boolean {
+    return this.#pending.get(pendingKey(topicId, name)) !== undefined;
+  }
+
+  /** The schedule that a change names, as the unapplied entries leave it. */
+  #current(topic: Topic, text: string): Omit<RowWrite, "after"> {
+    const name = encodeText(text);
+    const pending = this.#pending.get(pendingKey(topic.id, name));
+    // A copy, since the outcome is shown after later commands have been applied.
+    const before = pending
+      ? pending.after
+      : this.#replica.state.schedules.get(topic.id, name)?.slice();
+    return { topic, name, before };
+  }
+
+  /** Decides a part of a transaction. Changes nothing. */
+  decide(topic: Topic, change: ScheduleChange, nowMs: number): Result<Decided, Refusal> {
+    const place = this.#current(topic, change.name);
+    const old = place.before && decodeRow(place.before);
+    if (change.op === "run") {
+      if (old?.record === undefined) return fail(noSuchSchedule(topic.name, change.name));
+      const firing = firingOf(change.name, old.record, nowMs);
+      const refusal = this.refusal(topic, firing);
+      if (refusal !== undefined) return fail(refusal);
+      return succeed({ record: { topic: topic.name, partition: old.partition, ...firing } });
+    }
+    if (change.op !== "set") {
+      const outcome = { isChanged: old !== undefined, row: old };
+      return succeed({ outcome, write: old && { ...place, after: undefined } });
+    }
+    if (this.#replica.state.featureLevel < FEATURE.schedules) return fail(TOO_EARLY);
+    const row = this.#replacing(old, change.schedule, nowMs);
+    if (!row.ok) return row;
+    const write = { ...place, after: encodeRow(row.value) };
+    if (place.before !== undefined && Buffer.compare(place.before, write.after) === 0)
+      return succeed({ outcome: { isChanged: false, row: old } });
+    const { record } = row.value;
+    const refusal =
+      record &&
+      (this.refusal(topic, firingOf(change.name, record, nowMs)) ??
+        // A firing puts the record and the schedule into one entry.
+        this.#replica.gate.sizeRefusal(2 * entryBytesOf(write)));
+    if (refusal !== undefined) return fail(refusal);
+    const isChanged = record !== undefined || old?.record !== undefined;
+    return succeed({ outcome: { isChanged, row: row.value }, write });
+  }
+
+  /** The row for a schedule that takes the place of `old`. No due time that `old` has fired comes again. */
+  #replacing(
+    old: ScheduleRow | undefined,
+    schedule: Schedule,
+    nowMs: number,
+  ): Result<ScheduleRow, Refusal> {
+    const { timing } = schedule;
+    const lastMs = old?.lastMs ?? -1;
+    if (timing.kind === "at" && timing.atMs === lastMs) {
+      // A program that sets the timer at every start keeps it from being forgotten.
+      const isKept = old?.record === undefined && this.#isFresh(old, nowMs);
+      return succeed(isKept ? old : this.fired(lastMs, nowMs));
+    }
+    if (old?.record !== undefined && Bun.deepEquals(old.timing, timing))
+      return succeed({ ...old, ...schedule });
+    const after = dueTimesOf(timing, nowMs);
+    if (!after.ok) return after;
+    const dueMs = timing.kind === "at" ? timing.atMs : after.value(Math.max(nowMs, lastMs));
+    if (timing.kind === "cron" && !Number.isFinite(dueMs))
+      return fail(invalidParameter("cron", timing.cron, "must match a date that exists"));
+    return succeed({ ...schedule, dueMs, lastMs, late: 0 });
+  }
+
+  #isFresh(old: ScheduleRow | undefined, nowMs: number): old is ScheduleRow {
+    return old !== undefined && old.dueMs - nowMs >= this.#tuning.firedTimerKeptMs / 2;
+  }
+
+  /** What is remembered of a timer that has fired. */
+  fired(atMs: number, nowMs: number): ScheduleRow {
+    const definition = { missed: "last", partition: -1, record: undefined } as const;
+    const dueMs = nowMs + this.#tuning.firedTimerKeptMs;
+    return { timing: { kind: "at", atMs }, ...definition, dueMs, lastMs: atMs, late: 0 };
+  }
+
+  /** Why a firing cannot be written now. The topic's bounds of timestamps do not apply: they judge the clocks of clients. */
+  refusal(topic: Topic, firing: PlainRecord): Refusal | undefined {
+    const { gate, isLeading } = this.#replica;
+    const unfit = settingsRefusal(topic, firing.key, contentBytes(firing));
+    return unfit ?? (isLeading ? gate.diskRefusal : undefined);
+  }
+
+  /** The refusal of the writes of one transaction if they exceed the memory for schedules. */
+  overBudget(writes: readonly RowWrite[]): Refusal | undefined {
+    let bytes = 0;
+    for (const write of writes) {
+      const scope = this.#shares.ownerOfName(write.topic.name);
+      bytes += growthOf(write);
+      if (growthOf(write) <= 0 || bytes <= 0 || this.#limit.fits(scope, bytes)) continue;
+      const { fields, sentence } = this.#limit.refused(scope);
+      const message = `Cannot store ${bytes} more bytes of schedules: the limit is ${fields.max} (RF_SCHEDULE_BYTES)`;
+      return refuse("limit_exceeded", message + sentence, fields);
+    }
+    return undefined;
+  }
+
+  /** Adds a write to the log entry being built, which must have space for it. */
+  add(write: RowWrite): void {
+    const { batcher, writes } = this.#replica;
+    const { topic, name: key, after: value } = write;
+    const place = { table: KEYED_TABLE.schedule, topicId: topic.id, partition: 0, key };
+    batcher.addCommand((writer) =>
+      putCommand(
+        writer,
+        value ? { kind: "keyedSet", ...place, value } : { kind: "keyedRemoved", ...place },
+      ),
+    );
+    this.#pending.set(
+      pendingKey(topic.id, key),
+      { after: value },
+      writes.openIndex,
+      growthOf(write),
+    );
+  }
+
+  /** Number of a topic's schedules, with the fired timers that are remembered. */
+  count(topicId: number): number {
+    return this.#replica.state.schedules.sizeOf(topicId);
+  }
+
+  /** An applied schedule. Its record is valid until the next command is applied, like those of `list`. */
+  get(topicId: number, name: string): ScheduleView | undefined {
+    const row = this.#replica.state.schedules.get(topicId, encodeText(name));
+    return row && this.view(topicId, name, decodeRow(row));
+  }
+
+  /** The applied schedules of a topic in the byte order of their names, from a name on. */
+  *list(topicId: number, from: string): Iterable<ScheduleView> {
+    for (const { name, row } of this.#replica.state.schedules.from(topicId, encodeText(from)))
+      yield this.view(topicId, decodeText(name), decodeRow(row));
+  }
+
+  /** A schedule with its next due times. */
+  view(topicId: number, name: string, row: ScheduleRow): ScheduleView {
+    const { record, dueMs } = row;
+    const { state, time } = this.#replica;
+    const topic = state.byId(topicId);
+    if (record === undefined || topic === undefined)
+      return { ...row, name, nextMs: [], refusal: undefined };
+    const after = dueTimesOf(row.timing, dueMs);
+    const nextMs: number[] = [];
+    for (let at = dueMs; Number.isFinite(at) && nextMs.push(at) < NEXT_SHOWN && after.ok; )
+      at = after.value(at);
+    const isDue = dueMs <= time.now();
+    const refusal = isDue ? this.refusal(topic, firingOf(name, record, dueMs)) : undefined;
+    return { ...row, name, nextMs, refusal: after.ok ? refusal : after.error };
+  }
+}

@@ -1,0 +1,74 @@
+// Turns the schedules in a validated JSON body into the changes that the broker decides.
+
+import type { InferOutput } from "valibot";
+import { fail, type Result, succeed } from "../../lib/result.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import { invalidParameter } from "../../model/invalid-parameter.ts";
+import { EVENT_TIME_MS_MAX } from "../../model/record.ts";
+import {
+  type Schedule,
+  type ScheduleChange,
+  type Timing,
+  TRANSACTION_CRONS_MAX,
+} from "../../model/schedule.ts";
+import type { ScheduleBody, TransactionBody } from "../schemas/keys.ts";
+import { failedPart, recordOf } from "./record-parts.ts";
+
+type Body = InferOutput<typeof ScheduleBody>;
+
+/** The schedule that a body defines. Its record may have no value, and is then empty. */
+export function scheduleOf(body: Body): Result<Schedule, Refusal> {
+  const timing = timingOf(body);
+  if (!timing.ok) return timing;
+  const hasValue = body.value !== undefined || body.value_b64 !== undefined;
+  const record = recordOf(hasValue ? body : { ...body, value: "" }, 0);
+  if (!record.ok) return record;
+  const { missed = "last", partition = -1 } = body;
+  return succeed({ timing: timing.value, missed, partition, record: record.value });
+}
+
+function timingOf(body: Body): Result<Timing, Refusal> {
+  const { cron, time_zone: timeZone, every_ms: everyMs, at_ms: atMs } = body;
+  const given = [cron, everyMs, atMs].filter((one) => one !== undefined).length;
+  const rule = "A schedule needs exactly one of cron, every_ms and at_ms";
+  if (given > 1) return fail(refuse("invalid_parameter", rule));
+  if (cron !== undefined)
+    return succeed({ kind: "cron", cron: cron.trim(), timeZone: timeZone ?? "UTC" });
+  if (timeZone !== undefined) return fail(invalidParameter("time_zone", timeZone, "needs cron"));
+  if (everyMs !== undefined) return succeed({ kind: "every", everyMs });
+  if (atMs === undefined) return fail(refuse("missing_fields", rule));
+  return atMs <= EVENT_TIME_MS_MAX
+    ? succeed({ kind: "at", atMs })
+    : fail(invalidParameter("at_ms", atMs, `must be at most ${EVENT_TIME_MS_MAX} milliseconds`));
+}
+
+/** The changes of schedules in a transaction. Cancellations come first, so that they make room. */
+export function scheduleChangesOf({
+  schedule = [],
+  unschedule = [],
+}: InferOutput<typeof TransactionBody>): Result<readonly ScheduleChange[], Refusal> {
+  const changes: ScheduleChange[] = unschedule.map(({ topic, name }, part) => ({
+    op: "cancel",
+    topic,
+    name,
+    part,
+  }));
+  let crons = 0;
+  for (const [part, body] of schedule.entries()) {
+    const made = scheduleOf(body);
+    if (!made.ok) return failedPart(made.error, "schedule", part);
+    if (body.cron !== undefined && ++crons > TRANSACTION_CRONS_MAX) {
+      const message = `A transaction can set at most ${TRANSACTION_CRONS_MAX} cron schedules`;
+      return failedPart(refuse("payload_too_large", message), "schedule", part);
+    }
+    changes.push({ op: "set", topic: body.topic, name: body.name, schedule: made.value, part });
+  }
+  const seen = new Set<string>();
+  for (const { op, topic, name, part } of changes) {
+    const repeated = invalidParameter("name", name, "must not be repeated in one transaction");
+    if (seen.has(`${topic} ${name}`))
+      return failedPart(repeated, op === "set" ? "schedule" : "unschedule", part);
+    seen.add(`${topic} ${name}`);
+  }
+  return succeed(changes);
+}

@@ -1,0 +1,300 @@
+// The HTTP routes of schedules and timers. A change is a transaction with one part.
+
+import { isUtf8 } from "node:buffer";
+import { decodeText, encodeText } from "../../lib/bytes.ts";
+import { parseExactJson } from "../../lib/json.ts";
+import { fail, type Result, succeed } from "../../lib/result.ts";
+import { unitWarnings } from "../../lib/time-number.ts";
+import type { Refusal } from "../../model/errors.ts";
+import { headerListOf, isText, listedHeaders } from "../../model/header-list.ts";
+import { DUPLICATE, type PlainRecord } from "../../model/produce.ts";
+import { RECORD_HAS_NULL_HEADERS } from "../../model/record.ts";
+import { noSuchSchedule, type ScheduleChange, type ScheduleView } from "../../model/schedule.ts";
+import { EMPTY_TRANSACTION, type TransactionOutcome } from "../../model/transaction.ts";
+import {
+  findTopic,
+  type Grant,
+  type HeldTopic,
+  scopeOfGrant,
+  tooLarge,
+  topicRefusal,
+  valueBytesMaxOf,
+} from "../../serving/mod.ts";
+import { sentHeaders } from "../body/record-parts.ts";
+import { scheduleOf } from "../body/schedule-parts.ts";
+import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { largeJsonReply } from "../reply/held-reply.ts";
+import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
+import {
+  type Call,
+  guarded,
+  type Outcome,
+  type Params,
+  type Route,
+  type RouteDoc,
+} from "../route.ts";
+import { checkJson, checkPath, checkQuery } from "../schemas/check.ts";
+import { jsonLimitsOf } from "../schemas/json-limits.ts";
+import { ScheduleBody } from "../schemas/keys.ts";
+import {
+  DeleteScheduleReply,
+  RunScheduleReply,
+  SchedulePath,
+  ScheduleQuery,
+  ScheduleReply,
+  SchedulesPath,
+  SchedulesQuery,
+  SchedulesReply,
+  SetScheduleReply,
+} from "../schemas/schedules.ts";
+import type { HttpServices } from "../services.ts";
+import { timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+
+/** A page ends once its records have so many bytes. */
+const PAGE_BYTES = 1 << 20;
+const ONE = {
+  path: "/broker/topics/:topic/schedules/:name",
+  tag: "schedules",
+  access: "write",
+  params: SchedulePath,
+} as const;
+
+const LIST: RouteDoc = {
+  method: "GET",
+  path: "/broker/topics/:topic/schedules",
+  id: "listSchedules",
+  summary: "List the schedules and timers of a topic",
+  description:
+    "Sorted by name, in pages. Timers that have fired are listed until they are forgotten.",
+  tag: "schedules",
+  access: "read",
+  params: SchedulesPath,
+  query: SchedulesQuery,
+  reply: SchedulesReply,
+};
+
+const SET: RouteDoc = {
+  ...ONE,
+  method: "PUT",
+  id: "setSchedule",
+  summary: "Set a schedule or a timer",
+  description:
+    "Writes the record to the topic at each due time, once. The same request again changes nothing.",
+  body: ScheduleBody,
+  reply: SetScheduleReply,
+};
+
+const GET: RouteDoc = {
+  ...ONE,
+  method: "GET",
+  id: "getSchedule",
+  summary: "Show a schedule or a timer",
+  access: "read",
+  query: ScheduleQuery,
+  reply: ScheduleReply,
+};
+
+const RUN: RouteDoc = {
+  ...ONE,
+  method: "POST",
+  path: `${ONE.path}/run`,
+  id: "runSchedule",
+  summary: "Write the record of a schedule now",
+  description: "Its due times stay as they are.",
+  headers: [IDEMPOTENCY_HEADER],
+  reply: RunScheduleReply,
+};
+
+const DELETE: RouteDoc = {
+  ...ONE,
+  method: "DELETE",
+  id: "deleteSchedule",
+  summary: "Delete a schedule, or cancel a timer",
+  reply: DeleteScheduleReply,
+};
+
+/** Creates the HTTP routes of schedules. */
+export const scheduleRoutes = (services: HttpServices): readonly Route[] => [
+  writeRoute(services, SET, new ScheduleWriter(services, "set")),
+  guarded(services, LIST, (call) => list(services, call)),
+  guarded(services, GET, (call) => show(services, call)),
+  writeRoute(services, RUN, new ScheduleWriter(services, "run")),
+  writeRoute(services, DELETE, new ScheduleWriter(services, "cancel")),
+];
+
+/** Handles a request that changes or runs a schedule, once its body has arrived. */
+class ScheduleWriter implements WriteHandler {
+  readonly bodyBytesMax: number;
+  readonly bodyName = "Request body";
+  readonly #services: HttpServices;
+  readonly #op: ScheduleChange["op"];
+
+  constructor(services: HttpServices, op: ScheduleChange["op"]) {
+    this.#services = services;
+    this.#op = op;
+    this.bodyBytesMax = Math.min(jsonLimitsOf(ScheduleBody).bytes, services.config.bodyBytesMax);
+  }
+
+  refusalOf(grant: Grant | undefined, { topic = "" }: Params): Refusal | undefined {
+    return topicRefusal(grant, topic);
+  }
+
+  take(slot: number, { request, params, body, grant }: WriteCall): Refusal | undefined {
+    const { broker, config, waiters } = this.#services;
+    const misspelt = urlWarnings(request.url, undefined, true);
+    if (!misspelt.ok) return misspelt.error;
+    const made = this.#changeOf(params, body);
+    if (!made.ok) return made.error;
+    const change = made.value;
+    // Setting and cancelling can be repeated without a key.
+    const named = change.op === "run" ? idempotencyHeaderOf(request.headers) : succeed(undefined);
+    if (!named.ok) return named.error;
+    const key = named.value && decodeText(named.value);
+    const timing = change.op === "set" ? change.schedule.timing : undefined;
+    const odd = unitWarnings("at_ms", timing?.kind === "at" ? timing.atMs : undefined);
+    waiters.warn(slot, [...misspelt.value, ...odd]);
+    let fields: object = {};
+    const maker: ReplyMaker = (_first, _count, _partition, _index, _synced, duplicate, more) => {
+      const own = change.op === "run" && { duplicate: duplicate === DUPLICATE.yes };
+      const text = JSON.stringify({ ok: true, ...fields, ...own });
+      return new Response(`${text.slice(0, -1)}${more}}\n`, JSON_HEADERS);
+    };
+    waiters.mark(slot, maker, false);
+    waiters.extend(slot, timeoutOf(undefined, config));
+    const idempotencyKey = key === undefined ? undefined : encodeText(grant?.ownKey(key) ?? key);
+    const transaction = { ...EMPTY_TRANSACTION, idempotencyKey, schedules: [change] };
+    return broker.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
+      fields = this.#shown(change, outcome);
+    });
+  }
+
+  #changeOf(params: Params, bytes: Uint8Array): Result<ScheduleChange, Refusal> {
+    const { broker, config } = this.#services;
+    const path = checkPath(SchedulePath, params);
+    if (!path.ok) return path;
+    const [op, place] = [this.#op, { ...path.value, part: 0 }];
+    if (op !== "set") return succeed({ op, ...place });
+    let sent: unknown;
+    const body = checkJson(ScheduleBody, bytes, (text) => {
+      sent = parseExactJson(text);
+      return sent;
+    });
+    if (!body.ok) return body;
+    const headers = sentHeaders(sent, "headers");
+    if (!headers.ok) return headers;
+    const schedule = scheduleOf({ ...body.value, headers: headers.value });
+    if (!schedule.ok) return schedule;
+    const valueBytes = schedule.value.record?.value.length ?? 0;
+    const bytesMax = valueBytesMaxOf(config, broker.topic(place.topic));
+    if (valueBytes > bytesMax) return fail(tooLarge("Value", valueBytes, bytesMax));
+    return succeed({ op, ...place, schedule: schedule.value });
+  }
+
+  #shown({ op, topic, name }: ScheduleChange, outcome: TransactionOutcome): object {
+    const { broker } = this.#services;
+    if (op === "run") return { ...outcome.produced[0] };
+    const { isChanged = false, row } = outcome.scheduled?.[0] ?? {};
+    if (op === "cancel" || row === undefined)
+      return { deleted: isChanged, last_ms: lastMsOf(row?.lastMs) };
+    const view = broker.schedules.view(broker.topic(topic)?.id ?? 0, name, row);
+    return { ...shownTiming(topic, view), changed: isChanged };
+  }
+}
+
+const lastMsOf = (lastMs = -1): number | null => (lastMs < 0 ? null : lastMs);
+
+function shownTiming(topic: string, view: ScheduleView): object {
+  const { name, timing, missed, partition, refusal } = view;
+  return {
+    topic,
+    name,
+    ...(timing.kind === "cron" && { cron: timing.cron, time_zone: timing.timeZone }),
+    ...(timing.kind === "every" && { every_ms: timing.everyMs }),
+    ...(timing.kind === "at" && { at_ms: timing.atMs }),
+    missed,
+    ...(partition >= 0 && { partition }),
+    next_ms: view.nextMs,
+    last_ms: lastMsOf(view.lastMs),
+    ...(refusal && { refused: refusal.code, refused_message: refusal.message }),
+  };
+}
+
+/** A record in the fields that set it again. */
+function shownRecord({ key, headers: bytes, value, traits }: PlainRecord): object {
+  const part = (name: string, content: Uint8Array): object =>
+    isUtf8(content)
+      ? { [name]: Buffer.from(content).toString() }
+      : { [`${name}_b64`]: content.toBase64() };
+  const flags = traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0;
+  const list = bytes && headerListOf({ bytes, headersStart: 0, headersEnd: bytes.length, flags });
+  const texts = list
+    ?.filter(isText)
+    .map(({ name, value }) => [name, value as Uint8Array].map(decodeText));
+  const headers = Object.fromEntries(texts ?? []);
+  const isExact = Object.keys(headers).length === list?.length;
+  return {
+    ...(key && part("key", key)),
+    ...(list && (isExact ? { headers } : { header_list: listedHeaders(list) })),
+    ...(traits?.isNull === true ? { value_b64: null } : part("value", value)),
+  };
+}
+
+const shown = (topic: string, view: ScheduleView): object => ({
+  ...shownTiming(topic, view),
+  ...(view.record && shownRecord(view.record)),
+});
+
+/** Finds the topic of a read, once this node is known to be up to date. */
+async function topicOf(
+  services: HttpServices,
+  { grant }: Call,
+  name: string,
+  query: { readonly consistency?: string | undefined; readonly timeout_ms?: number | undefined },
+): Promise<Result<HeldTopic, Refusal>> {
+  const timeoutMs = timeoutOf(query.timeout_ms, services.config);
+  const confirmed =
+    query.consistency === "local" ? undefined : await services.broker.readBarrier(timeoutMs);
+  return confirmed?.ok === false ? confirmed : findTopic(services, grant, name);
+}
+
+async function show(services: HttpServices, call: Call): Promise<Outcome> {
+  const path = checkPath(SchedulePath, call.params);
+  if (!path.ok) return path;
+  const query = checkQuery(ScheduleQuery, call.request.url);
+  if (!query.ok) return query;
+  const { topic, name } = path.value;
+  const held = await topicOf(services, call, topic, query.value);
+  if (!held.ok) return held;
+  const view = held.value.broker.schedules.get(held.value.id, name);
+  if (view === undefined) return fail(noSuchSchedule(topic, name));
+  return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, ...shown(topic, view) });
+}
+
+async function list(services: HttpServices, call: Call): Promise<Outcome> {
+  const path = checkPath(SchedulesPath, call.params);
+  if (!path.ok) return path;
+  const query = checkQuery(SchedulesQuery, call.request.url);
+  if (!query.ok) return query;
+  const { topic } = path.value;
+  const held = await topicOf(services, call, topic, query.value);
+  if (!held.ok) return held;
+  const { id, broker } = held.value;
+  const { prefix = "", after = "", limit = 100 } = query.value;
+  const from = Buffer.compare(encodeText(after), encodeText(prefix)) > 0 ? after : prefix;
+  const schedules: object[] = [];
+  let [bytes, last, next]: [number, string, string | null] = [0, "", null];
+  for (const view of broker.schedules.list(id, from)) {
+    if (view.name === after) continue;
+    if (!view.name.startsWith(prefix)) break;
+    if (schedules.length === limit || bytes >= PAGE_BYTES) {
+      next = last;
+      break;
+    }
+    schedules.push(shown(topic, view));
+    bytes += (view.record?.value.length ?? 0) + (view.record?.headers?.length ?? 0);
+    last = view.name;
+  }
+  const page = { ok: true, schedules, total: broker.schedules.count(id), next_after: next };
+  return largeJsonReply(services, scopeOfGrant(call.grant), page);
+}

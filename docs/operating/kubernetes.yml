@@ -133,7 +133,7 @@ spec:
           # Raise the request to what ayder_memory_used_bytes shows, or Kubernetes may evict the pod from a full machine.
           resources:
             requests: { cpu: 250m, memory: 512Mi }
-            limits: { memory: 3.5Gi }
+            limits: { memory: 4.5Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

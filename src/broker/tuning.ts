@@ -189,6 +189,9 @@ export interface BrokerTuning {
   // -- schedules
   /** The work of one tick, in firings of small records: about 5 ms. */
   readonly firingWorkMax: number;
+  /** The work of finding one time of a cron expression, and the bytes of records that count as one more firing. */
+  readonly cronWork: number;
+  readonly firingWorkBytes: number;
   /** Milliseconds after which a firing that was not applied is tried again. */
   readonly firingAgainMs: number;
   /** With `missed: "all"`, a schedule that has not caught up after so many firings goes on with its last due time. */
@@ -309,6 +312,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   transactionalIdIdleMsMax: 7 * 86_400_000,
 
   firingWorkMax: 1000,
+  cronWork: 4,
+  firingWorkBytes: 1024,
   firingAgainMs: 1000,
   lateFiringsMax: 100_000,
   firedTimerKeptMs: 14 * 86_400_000,

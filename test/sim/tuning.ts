@@ -154,6 +154,8 @@ const BROKER: Choices<BrokerTuning> = {
   newReadersToldBytes: [],
 
   firingWorkMax: [],
+  cronWork: [],
+  firingWorkBytes: [],
   firingAgainMs: [],
   lateFiringsMax: [],
   firedTimerKeptMs: [],

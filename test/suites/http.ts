@@ -24,6 +24,7 @@ import { queueTests } from "./http/queues.ts";
 import { recordBatchTests } from "./http/record-batches.ts";
 import { requestFormTests } from "./http/request-forms.ts";
 import { rocketTests } from "./http/rocket.ts";
+import { scheduleTests } from "./http/schedules.ts";
 import { sqlTests } from "./http/sql.ts";
 import { streamAnswerTests } from "./http/stream-answers.ts";
 import { streamQuestionTests } from "./http/stream-questions.ts";
@@ -66,6 +67,7 @@ export function contractSuite(name: string, start: StartServer, role: Role = "si
     topicSettingTests(client);
     transactionTests(client);
     queueTests(client);
+    scheduleTests(client);
     rocketTests(client);
     queryTests(client);
     sqlTests(client);

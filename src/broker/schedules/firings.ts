@@ -3,6 +3,7 @@
 
 import { decodeText } from "../../lib/bytes.ts";
 import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
+import { type After, dueTimesOf, lastDue } from "../../model/due-times.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { requestFor } from "../../model/produce.ts";
 import { decodeRow, encodeRow, type ScheduleRow } from "../../model/schedule.ts";
@@ -11,13 +12,7 @@ import type { StoredSchedule, Topic } from "../../topics/mod.ts";
 import { nextPartition } from "../produce.ts";
 import type { RecordRules } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { type After, dueTimesOf, lastDue } from "./due-times.ts";
 import { entryBytesOf, firingOf, type Schedules } from "./schedules.ts";
-
-/** The work of finding one time of a cron expression, in units of one firing. */
-const CRON_WORK = 4;
-/** The bytes of records that are as much work as one firing. */
-const WORK_BYTES = 1024;
 
 /** The last firing that a topic has refused. */
 export interface RefusedFiring {
@@ -126,7 +121,7 @@ export class Firings {
     fits: (count: number) => boolean,
   ): { readonly times: readonly number[]; readonly next: ScheduleRow } {
     const after: After = (timeMs) => {
-      if (row.timing.kind === "cron") this.#work += CRON_WORK;
+      if (row.timing.kind === "cron") this.#work += this.#tuning.cronWork;
       return dueAfter(timeMs);
     };
     const times: number[] = [];
@@ -138,7 +133,7 @@ export class Firings {
       times.push(lastMs);
       dueMs = after(lastMs);
       late = dueMs <= nowMs ? late + 1 : 0;
-      this.#work += (times.length > 1 ? 1 : 0) + recordBytes / WORK_BYTES;
+      this.#work += (times.length > 1 ? 1 : 0) + recordBytes / this.#tuning.firingWorkBytes;
     } while (dueMs <= nowMs && fits(times.length + 1));
     const isOver = !Number.isFinite(dueMs);
     const next = isOver ? this.#schedules.fired(lastMs, nowMs) : { ...row, dueMs, lastMs, late };

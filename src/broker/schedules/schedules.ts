@@ -3,6 +3,7 @@
 import { decodeLatin1, decodeText, encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
+import { dueTimesOf } from "../../model/due-times.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
@@ -20,6 +21,7 @@ import {
   type ScheduleOutcome,
   type ScheduleRow,
   type ScheduleView,
+  type Timing,
 } from "../../model/schedule.ts";
 import type { SharedLimit, Shares } from "../../model/shares.ts";
 import type { TransactionRecord } from "../../model/transaction.ts";
@@ -27,14 +29,13 @@ import type { Pending, Replica } from "../../replica/mod.ts";
 import { scheduleBytes, type Topic } from "../../topics/mod.ts";
 import { contentBytes, settingsRefusal } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { dueTimesOf } from "./due-times.ts";
 
 const TOO_EARLY = refuse(
   "upgrade_pending",
   "Cannot store schedules yet: some nodes of the cluster run an older version that does not support them",
 );
 const NEXT_SHOWN = 3;
-const NO_BYTES = new Uint8Array(0);
+const NO_HEADERS = new Uint8Array(0);
 
 /** A change of one schedule's stored value; `after` is undefined for a removal. */
 export interface RowWrite {
@@ -57,7 +58,7 @@ export type ScheduleApi = Pick<Schedules, "get" | "list" | "count" | "view">;
 
 /** The record of a firing. */
 export function firingOf(name: string, record: PlainRecord, eventTimeMs: number): PlainRecord {
-  const { key, value, headers: bytes = NO_BYTES, traits } = record;
+  const { key, value, headers: bytes = NO_HEADERS, traits } = record;
   const headers = { bytes, flags: traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0 };
   return editedRecord(
     { key, value, headers, isNull: traits?.isNull === true, eventTimeMs },
@@ -75,6 +76,8 @@ export const entryBytesOf = ({ name, after }: RowWrite): number =>
 const growthOf = ({ name, before, after }: RowWrite): number =>
   (after === undefined ? 0 : scheduleBytes(name.length, after.length)) -
   (before === undefined ? 0 : scheduleBytes(name.length, before.length));
+
+const timingText = (timing: Timing): string => JSON.stringify(Object.entries(timing).sort());
 
 const pendingKey = (topicId: number, name: Uint8Array): string =>
   `${topicId} ${decodeLatin1(name)}`;
@@ -167,7 +170,7 @@ export class Schedules {
       const isKept = old?.record === undefined && this.#isFresh(old, nowMs);
       return succeed(isKept ? old : this.fired(lastMs, nowMs));
     }
-    if (old?.record !== undefined && Bun.deepEquals(old.timing, timing))
+    if (old?.record !== undefined && timingText(old.timing) === timingText(timing))
       return succeed({ ...old, ...schedule });
     const after = dueTimesOf(timing, nowMs);
     if (!after.ok) return after;

@@ -12,14 +12,13 @@ import { RECORD_HAS_NULL_HEADERS } from "../../model/record.ts";
 import { noSuchSchedule, type ScheduleChange, type ScheduleView } from "../../model/schedule.ts";
 import { EMPTY_TRANSACTION, type TransactionOutcome } from "../../model/transaction.ts";
 import {
-  findTopic,
   type Grant,
-  type HeldTopic,
   scopeOfGrant,
   tooLarge,
   topicRefusal,
   valueBytesMaxOf,
 } from "../../serving/mod.ts";
+import { noSuchTopic } from "../../topics/mod.ts";
 import { sentHeaders } from "../body/record-parts.ts";
 import { scheduleOf } from "../body/schedule-parts.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
@@ -245,17 +244,18 @@ const shown = (topic: string, view: ScheduleView): object => ({
   ...(view.record && shownRecord(view.record)),
 });
 
-/** Finds the topic of a read, once this node is known to be up to date. */
+/** The id of a read's topic, and the broker that is known to be up to date. A re-sync may replace the node's meanwhile. */
 async function topicOf(
-  services: HttpServices,
-  { grant }: Call,
+  { broker, config }: HttpServices,
   name: string,
   query: { readonly consistency?: string | undefined; readonly timeout_ms?: number | undefined },
-): Promise<Result<HeldTopic, Refusal>> {
-  const timeoutMs = timeoutOf(query.timeout_ms, services.config);
-  const confirmed =
-    query.consistency === "local" ? undefined : await services.broker.readBarrier(timeoutMs);
-  return confirmed?.ok === false ? confirmed : findTopic(services, grant, name);
+): Promise<Result<{ readonly id: number; readonly broker: HttpServices["broker"] }, Refusal>> {
+  if (query.consistency !== "local" || !broker.status().ready) {
+    const confirmed = await broker.readBarrier(timeoutOf(query.timeout_ms, config));
+    if (!confirmed.ok) return confirmed;
+  }
+  const id = broker.topic(name)?.id;
+  return id === undefined ? fail(noSuchTopic(name)) : succeed({ id, broker });
 }
 
 async function show(services: HttpServices, call: Call): Promise<Outcome> {
@@ -264,7 +264,7 @@ async function show(services: HttpServices, call: Call): Promise<Outcome> {
   const query = checkQuery(ScheduleQuery, call.request.url);
   if (!query.ok) return query;
   const { topic, name } = path.value;
-  const held = await topicOf(services, call, topic, query.value);
+  const held = await topicOf(services, topic, query.value);
   if (!held.ok) return held;
   const view = held.value.broker.schedules.get(held.value.id, name);
   if (view === undefined) return fail(noSuchSchedule(topic, name));
@@ -277,7 +277,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const query = checkQuery(SchedulesQuery, call.request.url);
   if (!query.ok) return query;
   const { topic } = path.value;
-  const held = await topicOf(services, call, topic, query.value);
+  const held = await topicOf(services, topic, query.value);
   if (!held.ok) return held;
   const { id, broker } = held.value;
   const { prefix = "", after = "", limit = 100 } = query.value;

@@ -74,6 +74,7 @@ const keys = (table: string, limits: object, keyOf: (i: number) => string): Row 
   use: (scene, round) => succeeds(scene, "a", "PUT", `/kv/a.${round}/key`, "v".repeat(100)),
 });
 
+const TIMER = { at_ms: 4_102_444_800_000 };
 const QUEUE = { mode: "queue", lease_ms: 600_000 };
 
 /** Creates a topic with a queue and some jobs. */
@@ -147,6 +148,13 @@ export const STORED_ROWS: readonly Row[] = [
   keys("keys", { keysMax: 64 }, (i) => `b.n/${i}`),
   keys("key_bytes", { bytesMax: 10_000 }, (i) => `b.n/${i}`),
   keys("namespaces", { namespacesMax: 64 }, (i) => `b.${i}/key`),
+  {
+    tables: ["schedule_bytes"],
+    brokerLimits: { scheduleBytesMax: 8000 },
+    fills: { http: refusedOverHttp((i) => ["PUT", `/broker/topics/b.t/schedules/${i}`, TIMER]) },
+    use: (scene, round) =>
+      succeeds(scene, "a", "PUT", `/broker/topics/a.t/schedules/${round}`, TIMER),
+  },
   {
     tables: ["queues"],
     tuning: { broker: { queuesMax: 40 } },

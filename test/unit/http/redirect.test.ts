@@ -79,6 +79,7 @@ describe("every write route", () => {
       "DELETE /broker/groups/{topic}/{group}",
       "DELETE /broker/groups/{topic}/{group}/members/{member}",
       "DELETE /broker/topics/{topic}",
+      "DELETE /broker/topics/{topic}/schedules/{name}",
       "DELETE /kv/{namespace}",
       "DELETE /kv/{namespace}/{key}",
       "POST /admin/backup",
@@ -105,6 +106,7 @@ describe("every write route", () => {
       "POST /broker/topics/{topic}/produce-batch",
       "POST /broker/topics/{topic}/produce-encoded",
       "POST /broker/topics/{topic}/produce-ndjson",
+      "POST /broker/topics/{topic}/schedules/{name}/run",
       "POST /broker/topics/{topic}/settings",
       "POST /broker/txn",
       "POST /ha/membership/add",
@@ -114,6 +116,7 @@ describe("every write route", () => {
       "POST /kv/{namespace}/{key}",
       "PUT /broker/groups/{topic}/{group}",
       "PUT /broker/groups/{topic}/{group}/members/{member}",
+      "PUT /broker/topics/{topic}/schedules/{name}",
       "PUT /kv/{namespace}/{key}",
     ]);
     for (const { route, responses } of routes) {

@@ -186,6 +186,14 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     "timeout",
   ],
+  ["a timer", http("transact", "PUT", `${T}/schedules/n`, { at_ms: 4e12 }), "ok", "ok", "timeout"],
+  [
+    "a list of schedules",
+    http("readBarrier", "GET", `${T}/schedules`),
+    "ok",
+    "ok",
+    "ok or redirect_to_leader or not_leader",
+  ],
   ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", "timeout"],
   [
     "a get",

@@ -1,10 +1,10 @@
 // Finds the due times of schedules. Only a leader's results enter the log, so nodes may have different rules of time zones.
 
 import { Cron, CronPattern } from "croner";
-import { fail, type Result, succeed } from "../../lib/result.ts";
-import type { Refusal } from "../../model/errors.ts";
-import { invalidParameter } from "../../model/invalid-parameter.ts";
-import type { Timing } from "../../model/schedule.ts";
+import { fail, type Result, succeed } from "../lib/result.ts";
+import type { Refusal } from "./errors.ts";
+import { invalidParameter } from "./invalid-parameter.ts";
+import type { Timing } from "./schedule.ts";
 
 /** The first due time after a time; infinite if there is none. */
 export type After = (timeMs: number) => number;

@@ -1,0 +1,167 @@
+// Tests of schedules and timers over HTTP.
+
+import { describe, expect, test } from "bun:test";
+import { waitUntil } from "../../support/process/node.ts";
+import { type ContractClient, freshName } from "./client.ts";
+
+const FAR_MS = 4_102_444_800_000;
+
+export function scheduleTests(client: () => ContractClient): void {
+  const pathOf = (topic: string, name: string) =>
+    `/broker/topics/${topic}/schedules/${encodeURIComponent(name)}`;
+  const put = (topic: string, name: string, body: object | string, token?: string) =>
+    client().call("PUT", pathOf(topic, name), { body, ...(token && { token }) });
+  const get = (topic: string, name: string) => client().get(pathOf(topic, name));
+  const records = async (topic: string) =>
+    (await client().get(`/broker/consume/${topic}/g/0?offset=0`)).json.messages;
+
+  describe("schedules", () => {
+    test("a timer fires once with its due time and name, also when it is set again", async () => {
+      const topic = await client().topic(1);
+      const atMs = Date.now() - 5000;
+      const body = `{"at_ms":${atMs},"key":"u7","headers":{"constructor":"x"},"value":{"n":12345678901234567890}}`;
+
+      expect((await put(topic, "trial/ü 7", body)).json).toMatchObject({
+        changed: true,
+        next_ms: [atMs],
+      });
+      await waitUntil("it has fired", async () => (await records(topic)).length > 0);
+      const again = await put(topic, "trial/ü 7", body);
+
+      expect(again.json).toMatchObject({ changed: false, next_ms: [], last_ms: atMs });
+      expect(await records(topic)).toMatchObject([
+        {
+          key: "u7",
+          value: '{"n":12345678901234567890}',
+          event_time_ms: atMs,
+          headers: { constructor: "x", "ayder-schedule": "trial/ü 7" },
+        },
+      ]);
+    });
+
+    test("a schedule is shown in the fields that set it", async () => {
+      const topic = await client().topic(2);
+      const fields = [
+        {
+          cron: "0 2 * * *",
+          time_zone: "Europe/Berlin",
+          missed: "all",
+          value: "\ufeffa",
+          partition: 1,
+        },
+        { every_ms: 86_400_000, key_b64: "/w==", value_b64: "/v8=", headers: { a: "b" } },
+        { at_ms: FAR_MS, key: "", value_b64: null, header_list: [{ name: "a", value_b64: null }] },
+      ];
+      for (const [i, body] of fields.entries()) {
+        expect((await put(topic, `s${i}`, body)).json.changed).toBe(true);
+        expect((await get(topic, `s${i}`)).json).toMatchObject({ ...body, last_ms: null });
+        expect((await put(topic, `s${i}`, body)).json.changed).toBe(false);
+      }
+      expect((await get(topic, "s0")).json.next_ms).toHaveLength(3);
+      expect((await put(topic, "text", { at_ms: "2100-01-01T00:00Z" })).json.at_ms).toBe(FAR_MS);
+    });
+
+    test("the list has pages and a prefix, and a deleted topic takes its schedules along", async () => {
+      const topic = await client().topic(1);
+      const names = ["a", "b/1", "b/2", "b/3", "c"];
+      const schedule = names.map((name) => ({ topic, name, at_ms: FAR_MS }));
+      expect((await client().post("/broker/txn", { schedule })).json.ok).toBe(true);
+      const page = async (query: string) => {
+        const { json } = await client().get(`/broker/topics/${topic}/schedules?${query}`);
+        return [
+          json.schedules.map(({ name }: { name: string }) => name),
+          json.next_after,
+          json.total,
+        ];
+      };
+
+      expect(await page("")).toEqual([names, null, 5]);
+      expect(await page("prefix=b%2F&limit=2")).toEqual([["b/1", "b/2"], "b/2", 5]);
+      expect(await page("prefix=b%2F&limit=1&after=b%2F2")).toEqual([["b/3"], null, 5]);
+      await client().call("DELETE", `/broker/topics/${topic}`);
+      await client().topic(1, topic);
+      expect(await page("")).toEqual([[], null, 0]);
+    });
+
+    test("running writes the record now, once for an idempotency key, and leaves the due time", async () => {
+      const topic = await client().topic(1);
+      await put(topic, "n", { at_ms: FAR_MS, value: "v" });
+      const options = { headers: { "idempotency-key": freshName("key") } };
+      const run = () => client().call("POST", `${pathOf(topic, "n")}/run`, options);
+
+      expect((await run()).json).toEqual({ ok: true, partition: 0, offset: 0, duplicate: false });
+      expect((await run()).json).toEqual({ ok: true, partition: 0, offset: 0, duplicate: true });
+      expect(await records(topic)).toMatchObject([
+        { value: "v", headers: { "ayder-schedule": "n" } },
+      ]);
+      expect((await get(topic, "n")).json).toMatchObject({ next_ms: [FAR_MS], last_ms: null });
+      const cancel = () => client().call("DELETE", pathOf(topic, "n"));
+      expect((await cancel()).json).toEqual({ ok: true, deleted: true, last_ms: null });
+      expect((await cancel()).json.deleted).toBe(false);
+      await client().refused(get(topic, "n"), "schedule_not_found");
+      await client().refused(
+        client().call("POST", `${pathOf(topic, "n")}/run`),
+        "schedule_not_found",
+      );
+    });
+
+    test("a transaction sets and cancels timers with its other parts, or not at all", async () => {
+      const topic = await client().topic(1);
+      await put(topic, "old", { at_ms: FAR_MS });
+      const parts = {
+        schedule: [{ topic, name: "new", at_ms: FAR_MS, value: { a: 1 } }],
+        unschedule: [{ topic, name: "old" }],
+      };
+      const unmet = { ...parts, expect: [{ kv: `${freshName("ns")}/k`, cas: 1 }] };
+
+      await client().refused(client().post("/broker/txn", unmet), "cas_mismatch");
+      expect([(await get(topic, "old")).status, (await get(topic, "new")).status]).toEqual([
+        200, 404,
+      ]);
+      expect((await client().post("/broker/txn", parts)).json.ok).toBe(true);
+      expect([(await get(topic, "old")).status, (await get(topic, "new")).json.value]).toEqual([
+        404,
+        '{"a":1}',
+      ]);
+      const twice = { ...parts, unschedule: [{ topic, name: "new" }] };
+      const refused = await client().refused(
+        client().post("/broker/txn", twice),
+        "invalid_parameter",
+      );
+      expect(refused.failed).toEqual({ schedule: 0 });
+    });
+
+    test("a token for other topics can neither see nor change them", async () => {
+      const topic = await client().topic(1);
+      await put(topic, "n", { at_ms: FAR_MS });
+      const [path, token] = [pathOf(topic, "n"), "narrow"];
+      for (const reply of [
+        put(topic, "n", { at_ms: 1 }, token),
+        client().get(path, { token }),
+        client().get(`/broker/topics/${topic}/schedules`, { token }),
+        client().call("DELETE", path, { token }),
+        client().call("POST", `${path}/run`, { token }),
+        client().post("/broker/txn", { unschedule: [{ topic, name: "n" }] }, { token }),
+        client().post("/broker/txn", { schedule: [{ topic, name: "n", at_ms: 1 }] }, { token }),
+      ])
+        await client().refused(reply, "forbidden");
+    });
+
+    test.each([
+      [{}, "missing_fields", "exactly one of"],
+      [{ every_ms: 100, at_ms: 1 }, "invalid_parameter", "exactly one of"],
+      [{ every_ms: 99 }, "invalid_parameter", "every_ms"],
+      [{ cron: "61 * * * *" }, "invalid_parameter", "minute: 61"],
+      [{ cron: "0 0 30 2 *" }, "invalid_parameter", "a date that exists"],
+      [{ cron: "@daily", time_zone: "Europe/Berln" }, "invalid_parameter", "time_zone"],
+      [{ every_ms: 100, time_zone: "UTC" }, "invalid_parameter", "needs cron"],
+      [{ at_ms: 1_800_000_000_000_000 }, "invalid_parameter", "at_ms"],
+      [{ at_ms: FAR_MS, partition: 1 }, "partition_not_found", "1"],
+      [{ at_ms: FAR_MS, timezone: "UTC" }, "invalid_parameter", "time_zone"],
+    ])("%j is refused with its cause", async (body, error, cause) => {
+      const refused = await client().refused(put(await client().topic(1), "n", body), error);
+
+      expect(refused.message).toContain(cause);
+    });
+  });
+}

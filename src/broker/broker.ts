@@ -24,6 +24,7 @@ import type { GroupRounds } from "./groups/group-rounds.ts";
 import { groupServicesOf } from "./groups/group-services.ts";
 import type { KafkaGroupApi } from "./groups/kafka-groups.ts";
 import { NewReaders } from "./groups/new-readers.ts";
+import { HookReceiver } from "./hooks.ts";
 import { BrokerNumbers, type KafkaBrokers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
 import { EncodedProducer } from "./kafka/produce-encoded.ts";
@@ -75,6 +76,7 @@ export class Broker {
   readonly groupRounds: GroupRounds;
   readonly groupMembers: MemberApi;
   readonly newReaders: NewReaders;
+  readonly hooks: HookReceiver;
   readonly kafkaGroups: KafkaGroupApi;
   readonly kafkaTransactions: KafkaTransactions;
   readonly transactionViews: TransactionViewApi;
@@ -137,6 +139,7 @@ export class Broker {
     const queues = new Queues({ ...common, controls, read }, tuning);
     this.queues = queues;
     this.stalls = queues.stalls;
+    this.hooks = new HookReceiver(replica, rules, shares, tuning);
     const keyValues = this.#keyValues;
     const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
     this.schedules = schedules;
@@ -174,6 +177,7 @@ export class Broker {
         queues.tick();
         this.firings.tick();
         this.sequences.tick();
+        this.hooks.tick();
         this.kafkaTransactions.tick();
         this.#numbers.tick();
         relay.tick();

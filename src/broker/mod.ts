@@ -15,6 +15,7 @@ export type { Joining, Seat, Share } from "./groups/coordinator.ts";
 export type { FoundGroup, Hints } from "./groups/group-finder.ts";
 export type { GroupView, Position } from "./groups/kafka-groups.ts";
 export { byTopic, type PartitionSet, type TopicPartitions } from "./groups/partition-sets.ts";
+export type { HookEvent, Received } from "./hooks.ts";
 export type { KafkaBrokers } from "./kafka/broker-numbers.ts";
 export type { TransactionError, Transactor } from "./kafka/transaction-protocol.ts";
 export type { TransactionView } from "./kafka/transaction-views.ts";

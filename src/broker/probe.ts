@@ -114,6 +114,7 @@ export class NodeProbe {
       schedules: state.schedules.bytes,
       producers: this.#broker.sequences.memoryBytes,
       transactions: this.kafkaTransactions().bytes,
+      hooks: this.#broker.hooks.usage.bytes,
       topic_settings: state.keyed.memoryBytes,
       tail_buffer: log.tail.bytes,
       read_buffers: log.reader.buffers.bytes,

@@ -175,6 +175,10 @@ export interface BrokerTuning {
   readonly transactionRangesMax: number;
   /** Most ranges that the leader removes in one step. */
   readonly rangesSweptMax: number;
+  /** Most events of webhooks that are remembered (`RF_HOOK_EVENTS_MAX`). */
+  readonly hookEventsMax: number;
+  /** Events of webhooks whose expiry the leader checks in one tick. At least 1. */
+  readonly hookEventsSweptMax: number;
   /** Number of transactional ids, and their bytes, beyond which the leader forgets the oldest ended ones. */
   readonly transactionalIdsMax: number;
   readonly transactionalIdsBytesMax: number;
@@ -304,6 +308,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   transactionGraceMs: 60_000,
   transactionRangesMax: 2_000_000,
   rangesSweptMax: 5000,
+  hookEventsMax: 1_000_000,
+  hookEventsSweptMax: 1000,
   transactionalIdsMax: 1_000_000,
   transactionalIdsBytesMax: 112 << 20,
   stagedIdsMax: 10_000,

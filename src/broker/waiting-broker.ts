@@ -87,6 +87,7 @@ export const WAITING_BROKER = {
     groups: none,
     size: 0,
   },
+  hooks: { receive: refused },
   newReaders: { note: nothing, has: () => false },
   kafkaGroups: {
     find: (name: string, scope: string): FoundGroup => ({ id: name, name, scope, isCovered: true }),
@@ -190,9 +191,10 @@ export const WAITING_BROKER = {
 /** The broker methods that the HTTP API may call: only those that the stand-in broker used during startup (`WAITING_BROKER`) implements, too. */
 export type BrokerApi = Pick<
   Broker,
-  Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions" | "backups" | "newReaders">
+  Exclude<keyof typeof WAITING_BROKER, "kafkaTransactions" | "hooks" | "backups" | "newReaders">
 > & {
   readonly backups: Pick<Broker["backups"], "claimBucket">;
+  readonly hooks: Pick<Broker["hooks"], "receive">;
   readonly newReaders: Pick<Broker["newReaders"], "note" | "has">;
   readonly kafkaTransactions: KafkaTransactionApi;
 };

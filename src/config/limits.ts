@@ -41,6 +41,15 @@ export const WAIT_MS_MAX = 60_000;
 export const LONG_POLL_MS_MAX = 55_000;
 /** Milliseconds that a write may wait until it is committed: below the idle timeout of a connection. */
 export const WRITE_TIMEOUT_MS_MAX = 120_000;
+/** Milliseconds in which the body of a webhook must arrive. GitHub waits no longer for the reply. */
+export const HOOK_BODY_DEADLINE_MS = 10_000;
+/** What a webhook counts besides its body, for its headers and objects. */
+export const HOOK_REQUEST_BYTES = 8192;
+/** Most requests of webhooks that one thread holds before their signatures are verified. */
+export const UNVERIFIED_REQUESTS_MAX = 512;
+/** Most bytes of their bodies. */
+export const unverifiedBytes = (recordBytesMax: number): number =>
+  Math.max(16 << 20, 2 * recordBytesMax);
 /** Milliseconds in which a request body must arrive: a half-sent body keeps its memory reserved. */
 export const BODY_DEADLINE_MS = 30_000;
 /**

@@ -9,6 +9,7 @@ import { FEATURE_LEVEL } from "../model/features.ts";
 import { type BucketConfig, bucketOf } from "./bucket.ts";
 import { type ClusterConfig, clusterOf } from "./cluster.ts";
 import type { ConfigNotice, ConfigProblem } from "./findings.ts";
+import { type Hook, hooksOf } from "./hooks.ts";
 import { isWildcard, type KafkaConfig, kafkaOf } from "./kafka.ts";
 import {
   ENTRY_OVERHEAD_BYTES_MAX,
@@ -33,6 +34,9 @@ export interface Config {
   readonly bucket: BucketConfig | undefined;
   readonly dataDir: string;
   readonly tokens: readonly Token[];
+  /** The webhooks at the start. */
+  readonly hooks: readonly Hook[];
+  readonly hookEventsMax: number;
   /** Whether the publicly known token `dev` is valid. If so, the node serves only requests to loopback names. */
   readonly hasKnownToken: boolean;
   /** CORS origins of the web pages that may read the node's replies; `*` stands for all. */
@@ -135,6 +139,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
       problems.push(problemOf(variable, values[variable] ?? "", issue.message));
     }
   }
+  const hooks = hooksOf(values["RF_HOOKS"], input.readFile, { problems, notices });
   if (!parsed.success || problems.length > 0) return fail({ problems, notices });
   const settings = parsed.output;
 
@@ -161,6 +166,8 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     bucket: bucketOf(settings, input.env, memoryBytes, problems),
     dataDir: settings.RF_DATA_DIR,
     tokens: acceptedTokens(tokenText, tokens),
+    hooks,
+    hookEventsMax: settings.RF_HOOK_EVENTS_MAX,
     hasKnownToken,
     corsOrigins: settings.RF_CORS_ORIGINS ?? [],
     logLevel: isText && settings.RF_LOG_LEVEL === "info" ? "warn" : settings.RF_LOG_LEVEL,

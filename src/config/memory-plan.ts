@@ -3,7 +3,14 @@
 
 import { RESERVED_PART } from "../model/shares.ts";
 import type { ConfigNotice } from "./findings.ts";
-import { GROUPS_MAX, kafkaInputBytes, TAIL_BUFFER_BYTES } from "./limits.ts";
+import {
+  GROUPS_MAX,
+  HOOK_REQUEST_BYTES,
+  kafkaInputBytes,
+  TAIL_BUFFER_BYTES,
+  UNVERIFIED_REQUESTS_MAX,
+  unverifiedBytes,
+} from "./limits.ts";
 
 const MIB = 1 << 20;
 /** The runtime, the metadata of topics, write batches, and background jobs such as merges of state files and compaction. */
@@ -26,6 +33,8 @@ const MEMBER_BYTES = 144 * MIB;
 const IDEMPOTENCY_KEY_BYTES = 128;
 /** With scopes: the owner of such a key, and its part of the times of the reserved keys. */
 const KEY_OWNER_BYTES = 4;
+/** An event of a webhook, in a buffer and a hash table that double. */
+const HOOK_EVENT_BYTES = 128;
 
 /** The part of the configuration that determines the shares. */
 interface MemorySettings {
@@ -38,6 +47,9 @@ interface MemorySettings {
   readonly httpThreads: number;
   readonly bucket?: { readonly memoryBytes: number } | undefined;
   readonly kafka?: object | undefined;
+  readonly hooks: readonly unknown[];
+  readonly hookEventsMax: number;
+  readonly recordBytesMax: number;
   readonly tokens: readonly { readonly scope?: unknown }[];
 }
 
@@ -85,12 +97,12 @@ export function memoryNotices(
 ): ConfigNotice[] {
   const shares = settableShares(config);
   const bytes = Object.values(shares).reduce((sum, share) => sum + share, 0);
-  const { keys, rocket, requests, replies, idempotency_keys: idempotency } = shares;
+  const { keys, hooks, rocket, requests, replies, idempotency_keys: idempotency } = shares;
   const memory = `the machine or container has ${inMib(config.memoryBytes)}`;
   const messages: string[] = [];
   if (bytes > config.memoryBytes)
     messages.push(
-      `The settings let the node take ${inMib(bytes)}, but ${memory}. Add memory, or lower RF_KV_BYTES (${inMib(keys)}), RF_ROCKET_BYTES (${inMib(rocket)}), RF_INFLIGHT_BYTES (${inMib(requests + replies)} for requests and replies) or RF_IDEMPOTENCY_KEYS_MAX (${inMib(idempotency)})`,
+      `The settings let the node take ${inMib(bytes)}, but ${memory}. Add memory, or lower RF_KV_BYTES (${inMib(keys)}), RF_ROCKET_BYTES (${inMib(rocket)}), RF_INFLIGHT_BYTES (${inMib(requests + replies)} for requests and replies) or RF_IDEMPOTENCY_KEYS_MAX (${inMib(idempotency)})${hooks > 0 ? `, or RF_HOOK_EVENTS_MAX (${inMib(hooks)})` : ""}`,
     );
   if (queryBytes !== undefined && queryBytes + RUNTIME_BYTES > config.memoryBytes)
     messages.push(
@@ -115,10 +127,17 @@ const settableShares = (config: MemorySettings) => ({
   kafka_waiting:
     config.kafka === undefined ? 0 : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
   bucket: config.bucket?.memoryBytes ?? 0,
+  hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
   tail_buffer: TAIL_BUFFER_BYTES,
   read_buffers: READ_BUFFER_BYTES,
   // The bodies of finished requests stay in memory until the next garbage collection.
   other: RUNTIME_BYTES + config.inflightBytesMax + config.httpThreads * HTTP_THREAD_BYTES,
 });
+
+/** The remembered events of webhooks, and each thread's unverified requests. */
+const hookBytes = (config: MemorySettings): number =>
+  withReserves(config, config.hookEventsMax * HOOK_EVENT_BYTES) +
+  (config.httpThreads + 1) *
+    (unverifiedBytes(config.recordBytesMax) + UNVERIFIED_REQUESTS_MAX * HOOK_REQUEST_BYTES);
 
 const inMib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;

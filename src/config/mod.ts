@@ -1,5 +1,5 @@
 // The settings of the node: read once, checked as a whole, frozen. No other module reads the environment.
-// Only certificates and tokens can change while the node runs. A node never starts with contradictory settings.
+// Only certificates, tokens and hooks can change while the node runs. A node never starts with contradictory settings.
 // `main` and the command line call this module.
 
 export {
@@ -11,6 +11,7 @@ export { advertisedUrl, type ClusterConfig, insecureReason } from "./cluster.ts"
 export { containerLimits } from "./container.ts";
 export { describeConfig, describeFlags, describeSettings } from "./describe.ts";
 export type { ConfigNotice, ConfigProblem } from "./findings.ts";
+export type { Hook } from "./hooks.ts";
 export type { KafkaConfig } from "./kafka.ts";
 export * as limits from "./limits.ts";
 export { type Config, loadConfig } from "./load.ts";

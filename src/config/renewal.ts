@@ -1,10 +1,11 @@
-// Reloads what may change while the node runs: certificates, their keys, CA certificates, and the tokens in the
-// configuration file. New certificates and tokens are validated as at a start. If they are invalid, the old ones stay in
-// use.
+// Reloads what may change while the node runs: certificates, their keys, CA certificates, the tokens and hooks in the
+// configuration file, and the secret files of hooks. All are validated as at a start. If they are invalid, the old ones stay
+// in use.
 
 import type { Logger } from "../lib/logger.ts";
 import type { ConfigProblem } from "./findings.ts";
-import { type Config, loadConfig } from "./load.ts";
+import type { Hook } from "./hooks.ts";
+import { type Config, type LoadedConfig, loadConfig } from "./load.ts";
 import { cleanPem } from "./pem.ts";
 import type { ConfigInput } from "./sources.ts";
 import {
@@ -41,6 +42,7 @@ export interface RenewalUsers {
   readonly clientTls: UseTls;
   readonly peerTls: UseTls;
   readonly tokens: (tokens: readonly Token[]) => void;
+  readonly hooks: (hooks: readonly Hook[]) => void;
 }
 
 /** The dependencies for reloading certificates and tokens. */
@@ -58,14 +60,16 @@ export class Renewal {
   readonly #options: RenewalOptions;
   readonly #watched: readonly WatchedFiles[];
   #tokens: string;
+  #hooks: string;
   #certificates: readonly CertificateExpiry[];
 
   constructor(options: RenewalOptions) {
     this.#options = options;
     const { config, input } = options;
     this.#tokens = JSON.stringify(config.tokens);
+    this.#hooks = JSON.stringify(config.hooks);
     this.#certificates = expiriesOf(certificatePaths(config), input.readFile);
-    this.#watched = [...this.#watchTls(), ...this.#watchTokens()];
+    this.#watched = [...this.#watchTls(), this.#watchSettings()];
   }
 
   /** The expiry times of the certificates in use. */
@@ -151,24 +155,44 @@ export class Renewal {
     });
   }
 
-  #watchTokens(): readonly WatchedFiles[] {
-    const { config, input, logger, users } = this.#options;
-    if (config.filePath === undefined) return [];
-    const take = (): boolean => {
+  #watchSettings(): WatchedFiles {
+    const { config, input } = this.#options;
+    const pathsOf = ({ filePath, hooks }: Config): string[] =>
+      [filePath ?? [], ...hooks.map((hook) => hook.secret_file)].flat();
+    const paths = pathsOf(config);
+    return new WatchedFiles(paths, input, () => {
       const loaded = loadConfig(input);
       if (!loaded.ok) return this.#isTaken(loaded.error.problems);
-      const next = loaded.value.config;
-      const tokens = JSON.stringify(next.tokens);
-      if (tokens === this.#tokens) return true;
-      if (!this.#isTaken(needsRestart(config, next))) return false;
-      this.#tokens = tokens;
-      users.tokens(next.tokens);
-      logger.info("tokens_renewed", { tokens: next.tokens.length });
-      for (const { level, event, fields } of loaded.value.notices)
-        if (fields["variable"] === "RF_BEARER_TOKENS") logger[level](event, fields);
-      return true;
-    };
-    return [new WatchedFiles([config.filePath], input, take)];
+      paths.splice(0, paths.length, ...pathsOf(loaded.value.config));
+      this.#takeHooks(loaded.value);
+      return this.#takeTokens(loaded.value);
+    });
+  }
+
+  #takeHooks({ config: { hooks }, notices }: LoadedConfig): void {
+    const text = JSON.stringify(hooks);
+    if (text === this.#hooks) return;
+    this.#hooks = text;
+    this.#options.users.hooks(hooks);
+    this.#options.logger.info("hooks_renewed", { hooks: hooks.length });
+    this.#tell(notices, "RF_HOOKS");
+  }
+
+  #takeTokens({ config: next, notices }: LoadedConfig): boolean {
+    const { config, logger, users } = this.#options;
+    const tokens = JSON.stringify(next.tokens);
+    if (tokens === this.#tokens) return true;
+    if (!this.#isTaken(needsRestart(config, next))) return false;
+    this.#tokens = tokens;
+    users.tokens(next.tokens);
+    logger.info("tokens_renewed", { tokens: next.tokens.length });
+    this.#tell(notices, "RF_BEARER_TOKENS");
+    return true;
+  }
+
+  #tell(notices: LoadedConfig["notices"], variable: string): void {
+    for (const { level, event, fields } of notices)
+      if (fields["variable"] === variable) this.#options.logger[level](event, fields);
   }
 
   /** Logs the problems found in reloaded certificate or configuration files. Returns true when there are none. */

@@ -11,7 +11,9 @@ import {
   countOrAuto,
   directory,
   duration,
+  type Field,
   type FieldFacts,
+  field,
   LOG_LEVELS,
   oneOf,
   onOff,
@@ -86,6 +88,17 @@ export const ConfigSchema = v.object({
   ),
   RF_BEARER_TOKENS: tokenList(
     "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The word of a scope cannot be a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. If RF_BEARER_TOKENS is not set, the only token is `dev`. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
+  ),
+  RF_HOOKS: field(
+    v.string(),
+    'The [webhooks](../concepts/webhooks.md#receiving-webhooks) that the node receives at `POST /hooks/NAME`. In the file, each is a table `[hooks.NAME]` after all other settings. The variable takes the same as JSON: `{"payments":{"topic":"payments","scheme":"stripe","secret_file":"/run/secrets/stripe"}}`. The node reloads hooks when the configuration file or a `secret_file` changes. All nodes of a cluster need the same hooks.',
+    { range: "a table or JSON object of hooks by name", isSecret: true },
+  ) as Field<string | undefined>,
+  RF_HOOK_EVENTS_MAX: wholeNumber(
+    1_000_000,
+    1,
+    50_000_000,
+    "How many events of webhooks the cluster remembers in order to know repeats, at up to 128 bytes each. Beyond that, new events get `overloaded` until old ones expire. The leader's value counts.",
   ),
   RF_HTTP_INSECURE: onOff(
     false,

@@ -163,6 +163,10 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
     }
     if (variable in values)
       found.notices.push(misread(`${path} sets ${variable} twice, and ${key} counts`));
+    if (variable === "RF_HOOKS" && typeof value !== "string") {
+      values[variable] = JSON.stringify(value);
+      continue;
+    }
     if (isTable) {
       const range = `a value, as in ${key} = "…", but ${path} has a table of that name`;
       if (variable !== "RF_DATA_DIR" || !exists?.(TABLE_TEXT)) {

@@ -30,7 +30,7 @@ export function meantValue(
 ): string {
   const bare = bareValue(text);
   if (variable === "RF_BEARER_TOKENS") return parseTokens(text).ok ? text : unquotedList(text);
-  if (bare === text) return text;
+  if (bare === text || variable === "RF_HOOKS") return bare;
   if (variable === "RF_HA_SECRET_ALSO" && bare === "tokens") return bare;
   const { isPath, isSecret } = factsOf(variable);
   return isSecret || (isPath && exists(text)) ? text : bare;
@@ -40,7 +40,7 @@ export function meantValue(
 export function strayNotices(values: Readonly<Record<string, string>>): readonly ConfigNotice[] {
   return Object.entries(values).flatMap(([variable, text]) => {
     const { isPath, isSecret } = factsOf(variable as Variable);
-    if (!(isPath || isSecret) || variable === "RF_BEARER_TOKENS") return [];
+    if (!(isPath || isSecret) || ["RF_BEARER_TOKENS", "RF_HOOKS"].includes(variable)) return [];
     const oddity = ODDITIES.find(([sign]) => sign.test(text))?.[1];
     if (oddity === undefined) return [];
     // In an env file with the wrong line ends, the next lines and their secrets are part of the value.

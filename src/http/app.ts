@@ -62,8 +62,8 @@ function paramsOf({ segments }: Place, pathname: string): Params {
   return Object.fromEntries(named);
 }
 
-/** Paths that accept any `Host` header: load balancers request them by IP address, and the replies contain no stored data. */
-const PATHS_FOR_ANY_HOST = ["/health", "/ready"];
+/** Paths that accept any `Host` header: load balancers and tunnels request them, and no token gives access to data there. */
+const PATHS_FOR_ANY_HOST = ["/health", "/ready", "/hooks/:name"];
 
 /** Creates the Elysia app with every HTTP route, and a handler for all other requests. */
 export function createApp(services: HttpServices, routes: readonly Route[]) {

@@ -30,6 +30,7 @@ const TABLE: Readonly<
   invalid_sql: facts(400, "SQL statement is invalid"),
   no_valid_messages: facts(400, "Request body has no messages: every line is empty"),
   unauthorized: facts(401, "Authorization header must carry a known bearer token"),
+  invalid_signature: facts(401, "Signature of the webhook is not valid"),
   forbidden: facts(403, "Token does not allow this request"),
   not_found: facts(404, "Nothing is stored under this name"),
   topic_not_found: facts(404, "Topic does not exist"),

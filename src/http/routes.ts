@@ -11,6 +11,7 @@ import { consumeRoutes } from "./routes/consume.ts";
 import { docsRoutes } from "./routes/docs.ts";
 import { groupRoutes } from "./routes/groups.ts";
 import { healthRoutes } from "./routes/health.ts";
+import { hookRoutes } from "./routes/hooks.ts";
 import { kafkaTransactionRoutes } from "./routes/kafka-transactions.ts";
 import { kvRoutes } from "./routes/kv.ts";
 import { memberRoutes } from "./routes/members.ts";
@@ -39,6 +40,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...produceRoutes(services),
     ...batchRoutes(services),
     ...encodedRoutes(services),
+    ...hookRoutes(services),
     ...consumeRoutes(services),
     ...tailRoutes(services),
     ...messageRoutes(services),

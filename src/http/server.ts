@@ -130,6 +130,8 @@ export class HttpServer implements NodeListener {
       replyBytes: replyMemory.bytes,
       /** Number of slow clients that were disconnected to free memory for the replies to other clients. */
       readersCutOff: replyMemory.cutOff,
+      /** The requests of each webhook. */
+      hooks: services.hooks.counts,
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: services.forwarder?.counts,
       /** Returns the records and bytes that were written to and read from a topic through this node. */

@@ -116,6 +116,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   stopped: "The node has stopped",
   stopping: "The node is stopping",
   tail_cut_off: "Closed the live stream of a topic because its client stopped reading",
+  hooks_renewed: "Loaded new hooks",
   tokens_renewed: "Loaded new access tokens",
   torn_tail_cut: "Removed an incomplete, unacknowledged write from the end of the log",
   transaction_aborted:

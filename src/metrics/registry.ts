@@ -7,6 +7,7 @@ import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
 import type { Shares } from "../model/shares.ts";
 import { type BucketSources, bucketMetrics } from "./bucket.ts";
+import { hookMetrics } from "./hooks.ts";
 import { kafkaMetrics } from "./kafka.ts";
 import { memoryMetrics } from "./memory.ts";
 import { processMetrics } from "./process.ts";
@@ -60,6 +61,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...queueMetrics(() => queues),
     ...scheduleMetrics(() => sources.node().schedules()),
     ...keyMetrics(sources),
+    ...hookMetrics(sources.http),
     ...memoryMetrics(sources),
     ...shareMetrics(sources.shares),
     ...logMetrics(sources),

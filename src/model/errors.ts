@@ -12,6 +12,7 @@ export const ERROR_CODES = [
   "invalid_sql",
   "no_valid_messages",
   "unauthorized",
+  "invalid_signature",
   "forbidden",
   "not_found",
   "topic_not_found",

@@ -54,6 +54,8 @@ export const FEATURE = {
   bucketClaims: 4,
   /** Feature: the leader tells its followers how far the backup is (the control message `uploaded`). */
   uploadReports: 4,
+  /** Feature: the log remembers the events of webhooks. */
+  hooks: 4,
   /** Feature: a pack can be replaced by a successor without its deleted records, which readers find by listing. */
   packSuccessors: 4,
   /** Feature: topics have schedules and timers (`schedule.ts`). */

@@ -41,6 +41,8 @@ export const KEYED_TABLE = {
   bucketClaims: 16,
   /** A schedule or a timer with its progress, under its name (`schedule.ts`). */
   schedule: 17,
+  /** An event that a webhook has stored in a topic, by which its repeats are known (`topics/hook-events.ts`). */
+  hookEvent: 19,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

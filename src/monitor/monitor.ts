@@ -3,9 +3,10 @@
 
 import { type Broker, Survey } from "../broker/mod.ts";
 import type { ClusterView, MemberView, Problem, Resources, Vitals } from "../model/vitals.ts";
-import type { Traffic } from "../serving/mod.ts";
+import type { Hooks, Traffic } from "../serving/mod.ts";
 import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
+import { problemsOfHooks } from "./hook-problems.ts";
 import {
   problem,
   problemsOfMembers,
@@ -31,6 +32,7 @@ interface MonitorSources {
   /** Undefined while the node has no log. */
   readonly broker: () => Broker | undefined;
   readonly traffic: Traffic;
+  readonly hooks?: Hooks;
   readonly bucket?: BucketFacts | undefined;
   readonly resources: () => Omit<Resources, "diskFreeBytes">;
 }
@@ -196,6 +198,7 @@ export class Monitor {
           hasTooManyKeys,
         }),
         ...problemsOfShares(node, survey.broker.shares),
+        ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
         ...(bucket ? problemsOfBucket(node, bucket) : []),
       ],
       cluster: isLeading ? this.#ownView : undefined,

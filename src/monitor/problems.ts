@@ -31,6 +31,8 @@ export const KINDS = {
   jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],
   jobs_lost: ["critical", "concepts/queues#retention"],
   schedule_refused: ["critical", "concepts/webhooks#missed-and-refused-firings"],
+  hook_refusing: ["warning", "concepts/webhooks#when-a-hook-refuses"],
+  hook_memory_short: ["warning", "concepts/webhooks#repeats"],
   bucket_unreachable: ["critical", "operating/bucket#when-the-bucket-fails"],
   bucket_owner_unclear: ["warning", "operating/bucket#two-clusters-one-bucket"],
   bucket_fenced: ["critical", "operating/bucket#two-clusters-one-bucket"],

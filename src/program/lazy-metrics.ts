@@ -11,7 +11,7 @@ import type { OpenBucket } from "./open-bucket.ts";
 
 /** Loads the metrics library on the first call. */
 export function lazyMetrics(
-  { config, shares }: Serving,
+  { config, hooks, shares }: Serving,
   probe: () => NodeProbe,
   {
     http,
@@ -37,7 +37,13 @@ export function lazyMetrics(
           shares,
           node: probe,
           certificates,
-          memoryPlan: memoryPlanOf(config),
+          memoryPlan: {
+            limitBytes: config.memoryBytes,
+            // A reload can add the first hook.
+            get shares() {
+              return memoryPlanOf({ ...config, hooks: hooks.all }).shares;
+            },
+          },
         },
         seriesMax,
       ),

@@ -81,7 +81,10 @@ export function createNode(
     },
     tuning: {
       ...(cluster && { replica: { absenceMsMax: cluster.absenceMs } }),
-      ...(kafka && { broker: { transactionMsMax: kafka.transactionMsMax } }),
+      broker: {
+        hookEventsMax: config.hookEventsMax,
+        ...(kafka && { transactionMsMax: kafka.transactionMsMax }),
+      },
     },
     cluster: cluster && {
       founders: cluster.nodes,

@@ -168,7 +168,7 @@ function createHttp(
 
 /** Creates the monitor, which `startNode` ticks. */
 function createMonitor(
-  { config, queries, traffic }: Serving,
+  { config, hooks, queries, traffic }: Serving,
   bucket: OpenBucket | undefined,
   later: () => readonly [Broker | undefined, Renewal],
 ): Monitor {
@@ -187,6 +187,7 @@ function createMonitor(
   const diskBytes = volumeBytes(config.dataDir);
   return new Monitor({
     broker,
+    hooks,
     traffic,
     resources,
     bucket: bucket && config.bucket && { status: bucket.status, settings: config.bucket },
@@ -228,6 +229,7 @@ const createRenewal = (
         return true;
       },
       tokens: (tokens) => serving.useTokens(tokens),
+      hooks: (hooks) => serving.hooks.use(hooks),
     },
     logger,
     now: Date.now,

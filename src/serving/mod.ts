@@ -25,6 +25,7 @@ export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";
 export { type Fetched, fetchRecords, offsetRemoved } from "./fetch.ts";
 export { HeldTopic, Overtaken, outcomeOf } from "./held-topic.ts";
+export { type HookFault, Hooks } from "./hooks.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal } from "./long-polls.ts";
 export type { ServingParts } from "./parts.ts";

@@ -9,6 +9,7 @@ import type { Alarms } from "./alarms.ts";
 import type { Authority } from "./auth.ts";
 import type { Budget } from "./budget.ts";
 import type { Completions } from "./completions.ts";
+import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
 import type { ReadTurns } from "./read-turns.ts";
@@ -21,6 +22,7 @@ export interface ServingParts {
   readonly config: Config;
   readonly broker: BrokerApi;
   readonly authority: Authority;
+  readonly hooks: Hooks;
   /** The scopes of the tokens, with their shares of the node's tables and budgets. */
   readonly shares: Shares;
   readonly alarms: Alarms;

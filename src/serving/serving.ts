@@ -10,6 +10,7 @@ import { Alarms } from "./alarms.ts";
 import { Authority, scopeOfToken } from "./auth.ts";
 import { Budget } from "./budget.ts";
 import { Completions } from "./completions.ts";
+import { Hooks } from "./hooks.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
@@ -48,6 +49,7 @@ export class Serving implements ServingParts {
   /** A stand-in that answers "not ready" while the node's log is not open. A re-sync replaces the broker. */
   broker: BrokerApi;
   authority: Authority;
+  readonly hooks: Hooks;
   readonly shares = new Shares();
   readonly alarms = new Alarms();
   readonly admission: Admission;
@@ -71,6 +73,7 @@ export class Serving implements ServingParts {
     this.queries = queries;
     this.config = config;
     this.authority = new Authority(config.tokens);
+    this.hooks = new Hooks(config.hooks);
     this.shares.configure(config.tokens.map(scopeOfToken));
     this.admission = new Admission(config, this.shares);
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);

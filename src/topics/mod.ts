@@ -4,6 +4,7 @@
 // Called by `replica/`, at start for saved state and then for every committed entry.
 
 export { noteBytesOf } from "./group-notes.ts";
+export { type EventPlace, eventKept, HOOK_KEY_FIXED_BYTES } from "./hook-events.ts";
 export type { IdRing } from "./id-table.ts";
 export { type KeyCursor, KeyWindow } from "./key-window.ts";
 export { MessageTable } from "./message-table.ts";

@@ -54,6 +54,7 @@ export class TopicsHash {
     state.keyed.addTo(sum);
     state.groupRows.addTo(sum);
     state.schedules.addTo(sum);
+    for (const events of state.hookEvents.values()) events.addTo(sum);
     state.ids.addTo(sum);
     state.transactions.addTo(sum);
     this.#producers = state.producers.snapshot();

@@ -28,6 +28,7 @@ import {
 } from "../model/keyed-commands.ts";
 import { decodePackedEnd, markOf } from "../model/pack-commands.ts";
 import { GroupTable } from "./groups.ts";
+import { HookEvents } from "./hook-events.ts";
 import { IdTable } from "./id-table.ts";
 import { KeyWindow } from "./key-window.ts";
 import { KeyedValues } from "./keyed-values.ts";
@@ -49,6 +50,8 @@ export class TopicsState {
   readonly keyed = new KeyedValues();
   /** The members of groups, which only a new leader reads. */
   readonly groupRows = new KeyedValues();
+  /** The events of webhooks, by the id of their topic. */
+  readonly hookEvents = new Map<number, HookEvents>();
   readonly packs = new PackTable(this.keyed);
   readonly producers = new ProducerTable();
   readonly transactions = new TransactionTable();
@@ -353,6 +356,7 @@ export class TopicsState {
     if (topic === undefined && command.topicId !== KEYED_NO_TOPIC) return undefined;
     const { table } = command;
     if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
+    if (table === KEYED_TABLE.hookEvent) return void this.#setHookEvent(command);
     if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
     if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
     if (table === KEYED_TABLE.transactionRange)
@@ -376,6 +380,14 @@ export class TopicsState {
     topic.settings = parseSettings(topic.settingsText);
     this.topicsChanged += 1;
     return topic;
+  }
+
+  #setHookEvent(command: KeyedCommand): void {
+    const { topicId } = command;
+    const events = this.hookEvents.get(topicId) ?? new HookEvents(topicId);
+    events.apply(command);
+    if (events.size > 0) this.hookEvents.set(topicId, events);
+    else this.hookEvents.delete(topicId);
   }
 
   #raiseFeatureLevel(level: number): void {
@@ -419,6 +431,7 @@ export class TopicsState {
     this.keyed.forgetTopic(topicId);
     this.groupRows.forgetTopic(topicId);
     this.schedules.forgetTopic(topicId);
+    this.hookEvents.delete(topicId);
     this.packs.changed(topicId);
     this.producers.forgetTopic(topicId);
     this.transactions.forgetTopic(topic);

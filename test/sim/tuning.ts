@@ -182,6 +182,8 @@ const BROKER: Choices<BrokerTuning> = {
   transactionGraceMs: [0, 500],
   transactionRangesMax: [],
   rangesSweptMax: [1, 3],
+  hookEventsMax: [],
+  hookEventsSweptMax: [],
   transactionalIdsBytesMax: [],
   stagedIdsMax: [],
   listedIdsMax: [],

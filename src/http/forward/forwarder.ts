@@ -104,6 +104,14 @@ export class Forwarder {
     return this.#send(leaderUrl, request, isWrite);
   }
 
+  /** Forwards a refused write with its body whatever `RF_HA_WRITES` says, for a client that follows no redirect. */
+  insist(refusal: Refusal, request: Request, body: Uint8Array): Promise<Response> | undefined {
+    const leaderUrl = leaderUrlOf(refusal);
+    if (leaderUrl === undefined || request.headers.has(FORWARDED_BY)) return undefined;
+    this.keep(request, body);
+    return this.#send(leaderUrl, request, true);
+  }
+
   async #send(knownUrl: string, request: Request, isWrite: boolean): Promise<Response> {
     const { alarms, broker, errors } = this.#services;
     const account = this.#services.accountOf(request);

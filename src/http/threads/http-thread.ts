@@ -1,7 +1,7 @@
 // One HTTP thread: accepts connections on the port that all HTTP threads share. It answers writes of records and keys with the
 // routes that a node without HTTP threads uses, checks commits, leases and settles, and passes all other requests to the main thread.
 
-import type { Config, Token } from "../../config/mod.ts";
+import type { Config, Hook, Token } from "../../config/mod.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { LoopTrace } from "../../lib/loop-trace.ts";
 import { QueueReader, QueueWriter, type TakeFrame } from "../../lib/shared-queue.ts";
@@ -11,13 +11,16 @@ import {
   Admission,
   Alarms,
   Authority,
+  Hooks,
   type LimiterStates,
   scopeOfToken,
   Traffic,
   WriteDeadlines,
 } from "../../serving/mod.ts";
+import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import { ErrorReplies } from "../errors.ts";
+import { Verifier } from "../hooks/verifier.ts";
 import { foreignHostRefusal } from "../host-check.ts";
 import {
   cannotListen,
@@ -32,6 +35,7 @@ import { withClose } from "../reply/replies.ts";
 import type { Route } from "../route.ts";
 import { ADD_URL, keyWriteRoutes } from "../routes/kv.ts";
 import { produceRoutes } from "../routes/produce.ts";
+import { decodePathText } from "../schemas/parameters.ts";
 import type { WriteServices } from "../services.ts";
 import { HttpStats } from "../stats.ts";
 import { Waiters } from "../waiters.ts";
@@ -49,8 +53,13 @@ const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
 /** Matches writes with a delay. The main thread answers them, because only it knows the retention that may need a warning. */
 const DELAYED_URL = /[?&](?:delay|not)(?:_|%5f)/i;
 
+const HOOK_URL = /^https?:\/\/[^/]+\/hooks\/([^/?]+)\/?(?:\?|$)/;
+
 /** An HTTP server that runs in a thread of its own. */
 export class HttpThread {
+  readonly hooks = new Hooks([]);
+  readonly #verifier: Verifier;
+  readonly #post: (message: FromHttpThread) => void;
   readonly #config: Config;
   readonly #logger: Logger;
   readonly #errors: ErrorReplies;
@@ -114,6 +123,8 @@ export class HttpThread {
       deadlines: new WriteDeadlines(this.#alarms, config.writeTimeoutMs),
     };
     const services = this.#services;
+    this.#verifier = new Verifier(services);
+    this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);
   }
 
@@ -183,7 +194,24 @@ export class HttpThread {
     await stopServers(servers, isForced);
   }
 
-  readonly #pass = (request: Request): Promise<Response> => this.#requests.pass(request);
+  readonly #pass = (request: Request): Promise<Response> => {
+    const name = request.method === "POST" ? HOOK_URL.exec(request.url)?.[1] : undefined;
+    const hook = name === undefined ? undefined : this.hooks.get(decodePathText(name));
+    return hook === undefined ? this.#requests.pass(request) : this.#passHook(hook, request);
+  };
+
+  /** Verifies a webhook here first, so that forgeries take nothing from the main thread but their count. */
+  async #passHook(hook: Hook, request: Request): Promise<Response> {
+    const verified = await this.#verifier.verify(hook, request);
+    if (verified.ok) {
+      const account = this.#services.admission.of(this.#shares.ownerOfName(hook.topic));
+      return this.#requests.passVerified(request, verified.value.body, account);
+    }
+    const { fault, refusal } = verified.error;
+    this.#post({ kind: "hookRefused", name: hook.name, fault, message: refusal.message ?? "" });
+    const reply = afterBody(this.#alarms, request, this.#errors.reply(refusal));
+    return withClose(request, withCors(this.#config.corsOrigins, request, reply));
+  }
 
   /** The request handlers of this HTTP thread, by path and method. */
   #routes(): Record<string, Partial<Record<Route["method"], Serve>>> {

@@ -1,6 +1,6 @@
 // Manages the HTTP threads from the main thread: starts and stops them, and tells them what they must know of the node.
 
-import type { Config, Token } from "../../config/mod.ts";
+import type { Config, Hook, Token } from "../../config/mod.ts";
 import type { Authority } from "../../serving/mod.ts";
 import type { Place, ServedTls } from "../listen.ts";
 import type { HttpServices } from "../services.ts";
@@ -19,6 +19,7 @@ export class HttpThreads {
   #port = 0;
   /** The tokens that the threads accept. */
   #tokens: readonly Token[] | undefined;
+  #hooks: readonly Hook[] | undefined;
 
   constructor(config: Config) {
     this.#config = config;
@@ -44,15 +45,17 @@ export class HttpThreads {
       (_, i) => new ThreadLink(i + 1, parts, died, () => this.showState()),
     );
     this.#showTokens(backend.services.authority);
+    this.#showHooks(backend.services.hooks.all);
     await Promise.all(this.#threads.map((thread) => thread.listen(place)));
   }
 
-  /** Tells the HTTP threads which tokens are valid, whether this node accepts writes, and whether their cached topic ids are still valid. */
+  /** Tells the HTTP threads which tokens and hooks are valid, whether this node accepts writes, and whether their cached topic ids are still valid. */
   showState(): void {
     const services = this.#services;
     if (services === undefined) return;
     const { broker, authority } = services;
     this.#showTokens(authority);
+    this.#showHooks(services.hooks.all);
     this.#shared.isWritable = broker.writeGate() === undefined;
     const { topicsChanged } = broker;
     if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
@@ -77,6 +80,12 @@ export class HttpThreads {
     if (tokens === this.#tokens || this.#threads.length === 0) return;
     this.#tokens = tokens;
     for (const thread of this.#threads) thread.post({ kind: "tokens", tokens, limiters });
+  }
+
+  #showHooks(hooks: readonly Hook[]): void {
+    if (hooks === this.#hooks || this.#threads.length === 0) return;
+    this.#hooks = hooks;
+    for (const thread of this.#threads) thread.post({ kind: "hooks", hooks });
   }
 
   /** Starts a second server with the new certificate on every HTTP thread. Resolves when all of them listen. */

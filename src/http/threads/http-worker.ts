@@ -37,6 +37,9 @@ self.onmessage = ({ data }: MessageEvent<ToHttpThread>) => {
     case "tokens":
       thread?.useTokens(data.tokens, data.limiters);
       return;
+    case "hooks":
+      thread?.hooks.use(data.hooks);
+      return;
     case "keepFormer":
       thread?.keepFormer();
       return;

@@ -122,6 +122,14 @@ export class OutgoingRequests {
     return this.#ask(request, headers, { bytes, reserved: bytes.length, account }, refusal);
   }
 
+  /** Forwards a request whose body this thread has read and verified. */
+  passVerified(request: Request, bytes: Uint8Array, account: Account): Promise<Response> {
+    if (!account.reserve(bytes.length))
+      return Promise.resolve(this.#services.errors.reply(account.overloaded()));
+    const headers = plainHeaders(request.headers, bytes.length);
+    return this.#ask(request, headers, { bytes, reserved: bytes.length, account });
+  }
+
   /** Has the main thread run a checked operation. @param index Its index in `OPERATIONS`. */
   call(index: number, checked: unknown, request: Request): Promise<Outcome> {
     const bytes = Buffer.from(JSON.stringify(checked));

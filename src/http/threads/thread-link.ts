@@ -193,6 +193,8 @@ export class ThreadLink implements WriteOwner {
     }
     if (message.kind === "continue") this.#sendContinue(message.address, message.port);
     else if (message.kind === "listening") this.#listening.resolve(message.listening);
+    else if (message.kind === "hookRefused")
+      this.#services.hooks.counts.get(message.name)?.refuse(message.fault, message.message);
     else if (message.kind === "stopped") this.#stopped.resolve();
     else this.#listening.reject(new FatalError(message.reason, message.message));
   }

@@ -1,9 +1,9 @@
 // The messages that an HTTP thread and the main thread post to each other. They are rare: requests and replies use shared memory.
 // The most frequent message is the number 0, which signals new frames in that memory.
 
-import type { Config, Token } from "../../config/mod.ts";
+import type { Config, Hook, Token } from "../../config/mod.ts";
 import type { FatalReason } from "../../lib/fatal.ts";
-import type { LimiterStates } from "../../serving/mod.ts";
+import type { HookFault, LimiterStates } from "../../serving/mod.ts";
 import type { Listening, Place } from "../listen.ts";
 
 /** What an HTTP thread gets from the main thread when it starts. */
@@ -25,6 +25,7 @@ export type ToHttpThread =
   | { readonly kind: "start"; readonly start: ThreadStart }
   | { readonly kind: "listen"; readonly place: Place }
   | { readonly kind: "tokens"; readonly tokens: readonly Token[]; readonly limiters: LimiterStates }
+  | { readonly kind: "hooks"; readonly hooks: readonly Hook[] }
   | { readonly kind: "keepFormer" }
   | { readonly kind: "endWrites" }
   | { readonly kind: "stop"; readonly isForced: boolean };
@@ -36,4 +37,10 @@ export type FromHttpThread =
   | { readonly kind: "failed"; readonly reason: FatalReason; readonly message: string }
   /** Asks the main thread to send `100 Continue` to the client at this address and port. */
   | { readonly kind: "continue"; readonly address: string; readonly port: number }
+  | {
+      readonly kind: "hookRefused";
+      readonly name: string;
+      readonly fault: HookFault;
+      readonly message: string;
+    }
   | { readonly kind: "stopped" };

@@ -11,6 +11,7 @@ import { succeed } from "../../../src/lib/result.ts";
 import { refuse } from "../../../src/model/errors.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
+import { deliver, HOOKS } from "../../support/hooks.ts";
 import { follow, startHttpNode } from "../../support/sim/http-node.ts";
 
 const FORWARDING = {
@@ -54,6 +55,18 @@ async function brokenLeader(handle: (socket: Socket) => void) {
     },
   };
 }
+
+test("a webhook is forwarded without RF_HA_WRITES, and refused while the leader lacks its hook", async () => {
+  await using leader = await startHttpNode({ RF_HOOKS: JSON.stringify({ github: HOOKS.github }) });
+  const settings = { ...FORWARDING, RF_HA_WRITES: "redirect", RF_HOOKS: JSON.stringify(HOOKS) };
+  await using node = await startHttpNode(settings);
+  follow(node, leader.url);
+
+  expect(await deliver(node.url, "github", "x")).toMatchObject({ status: 200, duplicate: false });
+  expect(await deliver(node.url, "plain", "x")).toMatchObject({ error: "upgrade_pending" });
+  const counts = [node, leader].map(({ serving }) => serving.hooks.counts.get("github")?.stored);
+  expect(counts).toEqual([1, 0]);
+});
 
 test("writes of all kinds are stored by the leader, and its replies are returned", async () => {
   await using nodes = await pair();

@@ -1,0 +1,161 @@
+// Stores the verified events of webhooks on the leader, each once. A record and the memory of its event share one log entry.
+// The memory ends at its time or with its topic, and never to make room: at the limit, new events are refused.
+
+import { InvariantError } from "../lib/assert.ts";
+import { decodeLatin1 } from "../lib/bytes.ts";
+import { fail, type Result, succeed } from "../lib/result.ts";
+import { putCommand } from "../model/command-codec.ts";
+import { type Refusal, refuse } from "../model/errors.ts";
+import { FEATURE } from "../model/features.ts";
+import { type PlainRecord, requestFor } from "../model/produce.ts";
+import type { SharedLimit, Shares } from "../model/shares.ts";
+import { Batcher, type Pending, type Replica } from "../replica/mod.ts";
+import { type EventPlace, eventKept, noSuchTopic, type Topic } from "../topics/mod.ts";
+import { nextPartition } from "./produce.ts";
+import type { RecordRules } from "./record-rules.ts";
+import type { BrokerTuning } from "./tuning.ts";
+
+/** Room in a log entry for the command that remembers or forgets an event. */
+const REMEMBERED_BYTES = 64;
+
+const TOO_EARLY = refuse(
+  "upgrade_pending",
+  "Cannot receive webhooks yet: some nodes of the cluster run an older version that does not support them",
+);
+
+/** An event whose signature is verified. */
+export interface HookEvent {
+  readonly topic: string;
+  /** What all copies of the event have in common: `HOOK_KEY_FIXED_BYTES` of a digest. */
+  readonly digest: Uint8Array;
+  readonly rememberMs: number;
+  readonly record: PlainRecord;
+}
+
+/** Where an event is stored, and whether an earlier request has stored it. */
+export type Received = Result<EventPlace & { readonly isRepeat: boolean }, Refusal>;
+
+/** An event in the log entry at `index`. */
+type Logged = EventPlace & { readonly index: number };
+
+/** Receives the events of webhooks, and forgets them at their time. */
+export class HookReceiver {
+  readonly #replica: Replica;
+  readonly #rules: RecordRules;
+  readonly #shares: Shares;
+  readonly #tuning: BrokerTuning;
+  readonly #limit: SharedLimit;
+  readonly #unapplied: Pending<Logged>;
+  /** The entry with the last removals. The next step waits for it, because it reads applied state. */
+  readonly #step: Pending<true>;
+
+  constructor(replica: Replica, rules: RecordRules, shares: Shares, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#rules = rules;
+    this.#shares = shares;
+    this.#tuning = tuning;
+    this.#unapplied = replica.leadership.pending();
+    this.#step = replica.leadership.pending();
+    const { state } = replica;
+    const ownerOf = (topicId: number) => shares.ownerOfName(state.byId(topicId)?.name ?? "");
+    this.#limit = shares.limit({
+      name: "hook_events",
+      max: tuning.hookEventsMax,
+      setting: "RF_HOOK_EVENTS_MAX",
+      total: () => this.usage.events + this.#unapplied.size,
+      parts: () => Array.from(state.hookEvents, ([id, { size }]) => [ownerOf(id), size]),
+    });
+  }
+
+  /** The remembered events, their limit and their memory. */
+  get usage(): { readonly events: number; readonly eventsMax: number; readonly bytes: number } {
+    const usage = { events: 0, eventsMax: this.#tuning.hookEventsMax, bytes: 0 };
+    for (const { size, memoryBytes } of this.#replica.state.hookEvents.values()) {
+      usage.events += size;
+      usage.bytes += memoryBytes;
+    }
+    return usage;
+  }
+
+  /** Stores an event, unless it is a repeat. Either way, resolves when its record is committed. */
+  receive(event: HookEvent): Promise<Received> {
+    const { callbacks, gate, state } = this.#replica;
+    const refusal = gate.refusal ?? (state.featureLevel < FEATURE.hooks ? TOO_EARLY : undefined);
+    if (refusal !== undefined) return Promise.resolve(fail(refusal));
+    const topic = state.byName(event.topic);
+    if (topic === undefined || topic.isBeingDeleted)
+      return Promise.resolve(fail(noSuchTopic(event.topic)));
+    // An expired event counts until its removal is applied, so that no removal can follow the event's next command.
+    const applied = state.hookEvents.get(topic.id)?.find(event.digest);
+    if (applied !== undefined) return Promise.resolve(succeed({ ...applied, isRepeat: true }));
+    const name = `${topic.id} ${decodeLatin1(event.digest)}`;
+    const earlier = this.#unapplied.get(name);
+    const logged = earlier === undefined ? this.#log(topic, name, event) : succeed(earlier);
+    if (!logged.ok) return Promise.resolve(logged);
+    const { index, partition, offset } = logged.value;
+    const stored = succeed({ partition, offset, isRepeat: earlier !== undefined });
+    return new Promise((resolve) =>
+      callbacks.add(
+        index,
+        () => resolve(stored),
+        (lost) => resolve(fail(lost)),
+      ),
+    );
+  }
+
+  #log(topic: Topic, name: string, event: HookEvent): Result<Logged, Refusal> {
+    const { batcher, gate, writes } = this.#replica;
+    const partition = nextPartition(topic, event.record.key);
+    const request = requestFor(topic.id, partition, event.record);
+    const bytes = Batcher.dataBytes(request) + REMEMBERED_BYTES;
+    const refusal =
+      this.#refusalOf(topic) ??
+      this.#rules.refusal(topic, request) ??
+      gate.diskRefusal ??
+      gate.sizeRefusal(bytes);
+    if (refusal !== undefined) return fail(refusal);
+    try {
+      batcher.open(bytes);
+      const offset = this.#rules.append(topic, partition, request);
+      const logged = { partition, offset, index: writes.openIndex };
+      const kept = eventKept(topic.id, event.digest, logged, writes.entryMs + event.rememberMs);
+      batcher.addCommand((writer) => putCommand(writer, kept));
+      this.#unapplied.set(name, logged, logged.index);
+      writes.wantSubmit();
+      return succeed(logged);
+    } catch (error) {
+      throw new InvariantError("An event is accepted completely or refused", { cause: error });
+    }
+  }
+
+  #refusalOf({ name, mode }: Topic): Refusal | undefined {
+    if (mode !== "sealed")
+      return refuse(
+        "invalid_parameter",
+        `Topic ${name} is kept in memory only: a hook needs a durable topic`,
+      );
+    const owner = this.#shares.ownerOfName(name);
+    if (this.#limit.fits(owner)) return undefined;
+    this.#limit.refused(owner);
+    // The sender has no token, so it learns nothing of other scopes.
+    const message = `Hooks remember ${this.#tuning.hookEventsMax} events, the limit of RF_HOOK_EVENTS_MAX`;
+    return refuse("overloaded", message, { retry_after: 60 });
+  }
+
+  /** Writes the removals of some expired events. */
+  tick(): void {
+    const { batcher, gate, state, time, writes } = this.#replica;
+    if (state.hookEvents.size === 0 || gate.refusal !== undefined || this.#step.size > 0) return;
+    const rowsMax = Math.ceil(this.#tuning.hookEventsSweptMax / state.hookEvents.size);
+    const removals = [...state.hookEvents.values()].flatMap((events) =>
+      events.expired(time.now(), rowsMax),
+    );
+    if (removals.length === 0) return;
+    for (const removal of removals) {
+      batcher.open(REMEMBERED_BYTES);
+      batcher.addCommand((writer) => putCommand(writer, removal));
+    }
+    this.#step.set("", true, writes.openIndex);
+    writes.wantSubmit();
+  }
+}

@@ -1,0 +1,154 @@
+// Parses `RF_HOOKS`, the webhooks that the node receives, and reads their secrets. No problem shows a value of the setting.
+
+import * as v from "valibot";
+import { durationMs } from "../lib/duration.ts";
+import { bareValue } from "../lib/user-text.ts";
+import type { Findings } from "./findings.ts";
+import { SECRET_CHARS_MIN } from "./tokens.ts";
+
+const DAY_MS = 86_400_000;
+/** Stripe resends an event on request for 30 days, which is the longest period among the schemes. */
+const REMEMBER_DEFAULT = "31d";
+const HOOKS_MAX = 1000;
+const NAME = /^(?!\.\.?$)[\w.-]{1,249}$/;
+const NAME_RULE = "must be 1 to 249 characters of A-Z a-z 0-9 . _ -";
+const BASE64 = /^(?:whsec_)?([A-Za-z0-9+/]{2,}={0,2})$/;
+
+const text = (pattern: RegExp, rule: string) => v.pipe(v.string(rule), v.regex(pattern, rule));
+const word = <const Word extends string>(...words: Word[]) =>
+  v.picklist(words, `must be one of ${words.join(", ")}`);
+
+const SPAN_RULE = 'must be a duration from 1s to 365d, like "7d"';
+const Span = v.pipe(
+  v.union([v.number(), v.string()], SPAN_RULE),
+  v.transform((span) => (typeof span === "number" ? span : (durationMs(span) ?? 0))),
+  v.check((ms) => ms >= 1000 && ms <= 365 * DAY_MS, SPAN_RULE),
+);
+const Path = v.pipe(
+  text(
+    /^(?:\$\.)?[^$.[\]][^.[\]]*(?:\.[^.[\]]+|\[\d+\])*$/,
+    "must be a path like $.data.items[0].id",
+  ),
+  v.transform((path) => path.replace(/^\$\./, "").match(/[^.[\]]+/g) ?? []),
+);
+const Header = v.pipe(
+  text(/^(?!ayder-)[\w-]{1,64}$/i, "must be the name of a header, and not begin with ayder-"),
+  v.toLowerCase(),
+);
+const TEXTS_RULE = "must be a text or a list of texts";
+const Texts = v.optional(
+  v.pipe(
+    v.union([v.string(), v.array(v.string(TEXTS_RULE))], TEXTS_RULE),
+    v.transform((texts) => [texts].flat()),
+  ),
+  [],
+);
+
+const COMMON = {
+  topic: text(NAME, NAME_RULE),
+  secret: Texts,
+  secret_file: Texts,
+  key: v.optional(Path),
+  headers: v.optional(
+    v.pipe(v.array(Header, "must be a list"), v.maxLength(8, "must have at most 8 names")),
+  ),
+  remember: v.optional(Span, REMEMBER_DEFAULT),
+};
+const tolerance = v.optional(Span, "5m");
+
+const scheme = <const Name extends string, Own extends v.ObjectEntries>(name: Name, own: Own) =>
+  v.strictObject({ scheme: v.literal(name), ...COMMON, ...own }, ({ expected }) =>
+    expected === "never" ? `is not a setting of the scheme ${name}` : "is missing",
+  );
+
+const HookSchema = v.variant(
+  "scheme",
+  [
+    scheme("standard-webhooks", { tolerance }),
+    scheme("stripe", { tolerance }),
+    scheme("github", {}),
+    scheme("hmac", {
+      header: Header,
+      algorithm: v.optional(word("sha256", "sha512", "sha1"), "sha256"),
+      encoding: v.optional(word("hex", "base64"), "hex"),
+      prefix: v.optional(v.string("must be a text"), ""),
+      id: v.optional(Path),
+    }),
+  ],
+  "must be one of standard-webhooks, stripe, github, hmac",
+);
+
+/** A webhook that the node receives. Durations are in milliseconds, and paths are lists of steps. */
+export type Hook = v.InferOutput<typeof HookSchema> & {
+  readonly name: string;
+  /** The keys of its HMAC: one, or two during a rotation. */
+  readonly keys: readonly Uint8Array[];
+};
+
+/** The hooks of a value of `RF_HOOKS`. Adds what is wrong with them to `found`. */
+export function hooksOf(
+  json: string | undefined,
+  readFile: (path: string) => string | undefined,
+  found: Findings,
+): readonly Hook[] {
+  const wrong = (why: string): [] => {
+    found.problems.push({
+      variable: "RF_HOOKS",
+      value: "(not shown)",
+      range: `valid hooks (${why})`,
+    });
+    return [];
+  };
+  const table = tableOf(json ?? "{}");
+  if (table === undefined)
+    return wrong("they must be tables [hooks.NAME], or a JSON object by name");
+  if (Object.keys(table).length > HOOKS_MAX) return wrong(`at most ${HOOKS_MAX} are allowed`);
+  return Object.entries(table).flatMap(([name, settings], i) => {
+    if (!NAME.test(name)) return wrong(`the name of hook ${i + 1} ${NAME_RULE}`);
+    if (!isTable(settings)) return wrong(`hooks.${name} must be a table, as in [hooks.NAME]`);
+    const parsed = v.safeParse(HookSchema, settings);
+    if (!parsed.success)
+      return parsed.issues.flatMap((issue) =>
+        wrong(`hooks.${name}.${v.getDotPath(issue)} ${issue.message}`),
+      );
+    const hook = parsed.output;
+    const secrets = [...hook.secret];
+    for (const path of hook.secret_file) {
+      const content = readFile(path);
+      // The path is not shown: it may be a secret in the wrong place.
+      if (content === undefined) return wrong(`hooks.${name}.secret_file must be a readable file`);
+      secrets.push(bareValue(content));
+    }
+    if (secrets.length < 1 || secrets.length > 2 || secrets.includes(""))
+      return wrong(
+        `hooks.${name} needs one or two secrets that are not empty, in secret or secret_file`,
+      );
+    const isEncoded = hook.scheme === "standard-webhooks";
+    const keys = secrets.map((secret) =>
+      isEncoded ? Buffer.from(BASE64.exec(secret)?.[1] ?? "", "base64") : Buffer.from(secret),
+    );
+    if (keys.some(({ length }) => length === 0))
+      return wrong(`the secrets of hooks.${name} must be whsec_ and base64`);
+    if (keys.some(({ length }) => length < SECRET_CHARS_MIN)) {
+      const message = `Hook ${name} has a secret of fewer than ${SECRET_CHARS_MIN} bytes, which can be guessed`;
+      found.notices.push({
+        level: "warn",
+        event: "short_hook_secret",
+        fields: { variable: "RF_HOOKS", message },
+      });
+    }
+    return { ...hook, name, keys: keys.map((key) => new Uint8Array(key)) };
+  });
+}
+
+const isTable = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+function tableOf(json: string): Record<string, unknown> | undefined {
+  try {
+    const parsed: unknown = JSON.parse(json);
+    return isTable(parsed) ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}

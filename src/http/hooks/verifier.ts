@@ -1,0 +1,155 @@
+// Reads and verifies the requests of webhooks, within a budget that no other request shares: anyone can send them.
+// Bytes count when they arrive, and the oldest unfinished body makes room, so that slow senders cannot keep others out.
+// Nothing is decompressed or parsed here. Every thread that accepts connections has a verifier.
+
+import { type Config, type Hook, limits } from "../../config/mod.ts";
+import { fail, type Result, succeed } from "../../lib/result.ts";
+import { type Refusal, refuse } from "../../model/errors.ts";
+import { type HookFault, tooLarge } from "../../serving/mod.ts";
+import { packingOf } from "../body/packed-body.ts";
+import { askForBody, type BodyServices, bodyCutOff, declaredLength } from "../body/read-body.ts";
+import { claimOf, isSigned } from "./signatures.ts";
+
+/** A request whose signature is right. */
+export interface Verified {
+  readonly body: Uint8Array;
+  /** The id of the event, if a signed header has it. */
+  readonly id: string | undefined;
+}
+
+/** A refusal, with its label for the metrics. */
+export interface Rejection {
+  readonly fault: HookFault;
+  readonly refusal: Refusal;
+}
+
+/** The start of a body costs about as much as its request, and is read at once. So a flood delays no ordinary event. */
+const FREE_BYTES = 64 << 10;
+/** All further bytes share this pace, which bounds the time for copying and hashing forgeries. Verified bytes do not count. */
+const PACE_BYTES_PER_MS = 32 << 10;
+const BURST_MS = 100;
+const PAUSE_MS_MAX = 1000;
+
+const unsigned = (fault: HookFault, message: string): Rejection => ({
+  fault,
+  refusal: refuse("invalid_signature", message),
+});
+const badBody = (refusal: Refusal): Rejection => ({ fault: "body", refusal });
+const MALFORMED = unsigned("signature", "The headers of the signature are missing or malformed");
+const WRONG = unsigned("signature", "The signature matches no secret of the hook");
+const PACKED = badBody(refuse("unsupported_encoding", "A hook takes no Content-Encoding"));
+const SLOW = badBody(
+  refuse("timeout", `Request body did not arrive within ${limits.HOOK_BODY_DEADLINE_MS} ms`, {
+    outcome: "not_written",
+  }),
+);
+const CROWDED: Rejection = {
+  fault: "crowded",
+  refusal: refuse("overloaded", "Too many requests of hooks wait to be verified"),
+};
+
+/** The budget of one thread for unverified requests. */
+export class Verifier {
+  readonly #services: Pick<BodyServices, "alarms" | "sendContinue">;
+  readonly #bodyBytesMax: number;
+  /** The functions that end the requests whose bodies are being read, oldest first. */
+  readonly #reading = new Set<(why: Rejection) => void>();
+  #bytes = 0;
+  /** When the bytes read so far are due at the pace. */
+  #paidMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    services: Pick<BodyServices, "alarms" | "sendContinue"> & { readonly config: Config },
+  ) {
+    this.#services = services;
+    this.#bodyBytesMax = services.config.recordBytesMax;
+  }
+
+  async verify(hook: Hook, request: Request): Promise<Result<Verified, Rejection>> {
+    const { headers } = request;
+    const claim = claimOf(hook, headers);
+    if (claim === undefined) return fail(MALFORMED);
+    const packing = packingOf(headers.get("content-encoding"));
+    if (!packing.ok || packing.value !== undefined) return fail(PACKED);
+    const large = this.#tooLarge(declaredLength(headers.get("content-length")));
+    if (large !== undefined) return fail(large);
+    const body = await this.#read(request);
+    if (!body.ok) return body;
+    if (!isSigned(hook, claim, body.value)) return fail(WRONG);
+    const ageMs = Math.abs(Date.now() - 1000 * Number(claim.time));
+    if ("tolerance" in hook && ageMs > hook.tolerance) {
+      const [age, max] = [ageMs, hook.tolerance].map((ms) => Math.ceil(ms / 1000));
+      const message = `The signed time is ${age} s from the node's clock: the limit is ${max} s`;
+      return fail(unsigned("age", message));
+    }
+    this.#paidMs -= Math.max(0, body.value.length - FREE_BYTES) / PACE_BYTES_PER_MS;
+    return succeed({ body: body.value, id: claim.id });
+  }
+
+  async #read(request: Request): Promise<Result<Uint8Array, Rejection>> {
+    const reader = request.body?.getReader();
+    // One buffer, because a list of tiny pieces would take many times their bytes.
+    let body = new Uint8Array(0);
+    let length = 0;
+    let ended: Rejection | undefined;
+    const leave = (): void => {
+      if (this.#reading.delete(end)) this.#bytes -= body.length;
+    };
+    const end = (why: Rejection): void => {
+      ended ??= why;
+      leave();
+      body = new Uint8Array(0);
+      reader?.cancel().catch(() => undefined);
+    };
+    const add = (piece: Uint8Array): void => {
+      if (length + piece.length > body.length) {
+        const size = Math.min(this.#bodyBytesMax, 2 * length + piece.length);
+        this.#bytes += size - body.length;
+        body = new Uint8Array(body.buffer.transfer(size));
+      }
+      body.set(piece, length);
+      length += piece.length;
+      this.#makeRoom();
+    };
+    this.#reading.add(end);
+    this.#makeRoom();
+    const cancel = this.#services.alarms.after(limits.HOOK_BODY_DEADLINE_MS, () => end(SLOW));
+    try {
+      askForBody(this.#services, request);
+      while (ended === undefined) {
+        const piece: Uint8Array | undefined = (await reader?.read())?.value;
+        if (piece === undefined || ended !== undefined) break;
+        const large = this.#tooLarge(length + piece.length);
+        if (large === undefined) add(piece);
+        else end(large);
+        if (length > FREE_BYTES) await this.#pace(Math.min(piece.length, length - FREE_BYTES));
+      }
+    } catch {
+      end(badBody(bodyCutOff()));
+    }
+    cancel();
+    leave();
+    return ended === undefined ? succeed(body.subarray(0, length)) : fail(ended);
+  }
+
+  #tooLarge(bytes: number): Rejection | undefined {
+    const max = this.#bodyBytesMax;
+    return bytes > max ? badBody(tooLarge("Request body", bytes, max)) : undefined;
+  }
+
+  #makeRoom(): void {
+    const bytesMax = limits.unverifiedBytes(this.#bodyBytesMax);
+    for (const end of this.#reading) {
+      if (this.#bytes <= bytesMax && this.#reading.size <= limits.UNVERIFIED_REQUESTS_MAX) return;
+      end(CROWDED);
+    }
+  }
+
+  /** Waits until the pace allows more bytes. The connection is not read meanwhile. */
+  async #pace(bytes: number): Promise<void> {
+    const nowMs = performance.now();
+    const dueMs = Math.max(this.#paidMs, nowMs - BURST_MS) + bytes / PACE_BYTES_PER_MS;
+    this.#paidMs = Math.min(dueMs, nowMs + PAUSE_MS_MAX);
+    if (this.#paidMs > nowMs) await Bun.sleep(this.#paidMs - nowMs);
+  }
+}

@@ -1,0 +1,30 @@
+// The problems of the webhooks that a node receives.
+
+import type { Broker } from "../broker/mod.ts";
+import type { Problem } from "../model/vitals.ts";
+import type { Hooks } from "../serving/mod.ts";
+import { counted, problem } from "./problems.ts";
+
+/** So many refusals in a row are a problem, until a request is accepted or none has come for a day. */
+const STREAK_MIN = 3;
+const STREAK_KEPT_MS = 86_400_000;
+const EVENTS_SHARE_MAX = 0.8;
+
+/** The hooks that keep refusing on a node, and at the leader a memory of events that is nearly full. */
+export function* problemsOfHooks(
+  node: string,
+  hooks: Hooks | undefined,
+  broker: Broker,
+  wallMs: number,
+): Iterable<Problem> {
+  for (const [name, { streak }] of hooks?.counts ?? []) {
+    if (streak === undefined || streak.count < STREAK_MIN) continue;
+    if (wallMs - streak.atMs > STREAK_KEPT_MS) continue;
+    const message = `Hook ${name} has refused its last ${counted(streak.count, "request")} on ${node}. ${streak.message}.`;
+    yield problem("hook_refusing", { node }, message);
+  }
+  const { events, eventsMax } = broker.hooks.usage;
+  if (broker.leaderGate() !== undefined || events < EVENTS_SHARE_MAX * eventsMax) return;
+  const message = `Hooks remember ${counted(events, "event")}. At ${eventsMax} (RF_HOOK_EVENTS_MAX) they refuse new ones.`;
+  yield problem("hook_memory_short", { node }, message);
+}

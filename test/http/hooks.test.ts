@@ -16,7 +16,7 @@ import {
   SIGNERS,
   storedEvents,
 } from "../support/hooks.ts";
-import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
+import { type RunningNode, runCommand, startNode, waitUntil } from "../support/process/node.ts";
 
 setDefaultTimeout(120_000);
 const OTHER_SECRET = "whsec_c2Vjb25kLXNlY3JldC1vZi10aGUtaG9vaw==";
@@ -129,6 +129,16 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     await ask("/broker/topics/r/produce", { method: "POST", body: "x" });
     expect((await post(node.url, "rocket", "again", headers)).error).toBe("invalid_parameter");
     expect((await post(node.url, "unknown", "again", headers)).error).toBe("route_not_found");
+  });
+
+  test("a restored backup knows the repeats", async () => {
+    const [file, dataDir] = [join(directory, "backup"), join(directory, "restored")];
+    await deliver(node.url, "github", "before");
+    await Bun.write(file, await (await ask("/admin/backup")).bytes());
+    await runCommand(["restore", file, dataDir]);
+    await using restored = await startNode({ dataDir, env: { RF_HOOKS: JSON.stringify(HOOKS) } });
+
+    expect((await deliver(restored.url, "github", "before")).duplicate).toBe(true);
   });
 
   test("unfinished bodies make room for a genuine request", async () => {

@@ -2,6 +2,7 @@
 
 import { expect } from "bun:test";
 import { CREATE_TOPICS } from "../../../src/kafka/admin/topics.ts";
+import { deliver, HOOKS } from "../../support/hooks.ts";
 import { only } from "../../support/kafka.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { type Row, type Scene, untilRefused } from "./scene.ts";
@@ -190,6 +191,28 @@ export const STORED_ROWS: readonly Row[] = [
     use: async (scene, round) => {
       await queueWithJobs(scene, "a", `a.${round}`, 1, 600_000);
       await untilUsed(scene, "foreseen_messages", "a.*", round);
+    },
+  },
+  {
+    tables: ["hook_events"],
+    tuning: { broker: { hookEventsMax: 20 } },
+    env: {
+      RF_HOOKS: JSON.stringify({
+        github: { ...HOOKS.github, topic: "a.events" },
+        plain: { ...HOOKS.plain, topic: "b.events" },
+      }),
+    },
+    async use({ node }, round) {
+      expect((await deliver(node.url, "github", `${round}`)).duplicate).toBe(false);
+    },
+    fills: {
+      async http({ node }) {
+        const refused = await untilRefused(
+          (i) => deliver(node.url, "plain", `${i}`),
+          ({ status }) => status !== 200,
+        );
+        expect(refused).toMatchObject({ status: 503, error: "overloaded" });
+      },
     },
   },
   {

@@ -27,14 +27,14 @@ interface Operation {
   readonly responses: Readonly<Record<string, unknown>>;
 }
 
-/** All routes of the OpenAPI document with other methods than GET, with values for their parameters. */
+/** All routes of the OpenAPI document with other methods than GET, with values for their parameters. Hooks never redirect. */
 async function writesOf(server: HttpNode) {
   const document = (await (await fetch(`${server.url}/openapi.json`)).json()) as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   };
   return Object.entries(document.paths).flatMap(([path, operations]) =>
     Object.entries(operations)
-      .filter(([method]) => method !== "get")
+      .filter(([method]) => method !== "get" && path !== "/hooks/{name}")
       .map(([method, { responses }]) => ({
         method: method.toUpperCase(),
         // The follower does not know this topic, but the leader may know it.

@@ -14,6 +14,7 @@ import {
   type MetricsSources,
 } from "../../../src/metrics/mod.ts";
 import { Shares } from "../../../src/model/shares.ts";
+import { HookCounts } from "../../../src/serving/hooks.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -54,6 +55,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     inflightBytes: 4,
     replyBytes: 5,
     readersCutOff: 0,
+    hooks: new Map([["payments", new HookCounts()]]),
     forwarded: { answered: 2, unreachable: 1, unknown: 0 },
     traffic: () => ({ recordsIn: 1, bytesIn: 10, recordsOut: 2, bytesOut: 20 }),
   };

@@ -16,6 +16,7 @@ import { runPlan } from "./client/plan.ts";
 import { produce } from "./client/produce.ts";
 import { queue } from "./client/queue.ts";
 import { consume, tail } from "./client/records.ts";
+import { schedules } from "./client/schedules.ts";
 import { sql } from "./client/sql.ts";
 import { status } from "./client/status.ts";
 import { topics } from "./client/topics.ts";
@@ -140,6 +141,8 @@ async function run(
       return runPlan(groups(given(name, argv)), given(name, argv), voice);
     case "kv":
       return runPlan(keys(given(name, argv)), given(name, argv), voice);
+    case "schedules":
+      return runPlan(schedules(given(name, argv)), given(name, argv), voice);
     case "queue":
       return runPlan(queue(given(name, argv)), given(name, argv), voice);
     case "sql":

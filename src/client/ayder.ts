@@ -10,6 +10,7 @@ import { optionCheck } from "./options.ts";
 import { type Produced, type ProduceOptions, Producer } from "./producer.ts";
 import { Queue } from "./queue.ts";
 import { Queues } from "./queues.ts";
+import { Schedules } from "./schedules.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
 import { type TailOptions, tail } from "./tail.ts";
 import { Tokens } from "./tokens.ts";
@@ -48,6 +49,7 @@ export class Ayder {
   readonly keys: Keys;
   readonly groups: Groups;
   readonly queues: Queues;
+  readonly schedules: Schedules;
   readonly tokens: Tokens;
   readonly #producer: Producer;
 
@@ -58,6 +60,7 @@ export class Ayder {
     this.keys = new Keys(this.cluster);
     this.groups = new Groups(this.cluster);
     this.queues = new Queues(this.cluster);
+    this.schedules = new Schedules(this.cluster);
     this.tokens = new Tokens(this.cluster);
     this.#producer = new Producer(this.cluster, options.queueBytesMax);
   }

@@ -136,6 +136,16 @@ export class Message extends Content {
     }));
   }
 
+  /** The name of the schedule that has written the record; undefined for any other record. */
+  get schedule(): string | undefined {
+    return this.headers["ayder-schedule"];
+  }
+
+  /** The due time for which a schedule has written the record; undefined for any other record. */
+  get scheduledAt(): Date | undefined {
+    return this.schedule === undefined ? undefined : new Date(this.eventTimeMs ?? this.timestampMs);
+  }
+
   /** The key as text; undefined if the record has none. */
   get key(): string | undefined {
     return this.keyBytes && decoder.decode(this.keyBytes);

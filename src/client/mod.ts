@@ -15,6 +15,7 @@ export type { StopOptions } from "./options.ts";
 export type { Produced, ProduceOptions } from "./producer.ts";
 export type { JobOutcome, QueueSettings } from "./queue.ts";
 export type { DiscardOptions, KeyOptions, QueueStatus, Queues, RedriveOptions } from "./queues.ts";
+export type { Schedule, ScheduleListOptions, Schedules } from "./schedules.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";
 export type { TailOptions } from "./tail.ts";
 export type { TokenOptions, Tokens } from "./tokens.ts";
@@ -23,6 +24,7 @@ export type {
   Commit,
   Expiry,
   RecordOptions,
+  ScheduleSettings,
   Transaction,
   TransactionResult,
   WriteOptions,

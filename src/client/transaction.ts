@@ -1,4 +1,4 @@
-// Collects changes of records, keys, offsets and jobs, and stores all of them or none.
+// Collects changes of records, keys, offsets, jobs and schedules, and stores all of them or none.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
 import {
@@ -26,6 +26,20 @@ export interface RecordOptions {
   readonly isTombstone?: boolean | undefined;
   /** Work queues hand the record out only after this time. */
   readonly delayMs?: number | undefined;
+}
+
+/** When a schedule fires, by exactly one of `cron`, `everyMs` and `at`, and the record that it writes. */
+export interface ScheduleSettings extends Pick<RecordOptions, "key" | "partition" | "headers"> {
+  readonly cron?: string | undefined;
+  /** The IANA time zone of `cron`. Default: `UTC`. */
+  readonly timeZone?: string | undefined;
+  readonly everyMs?: number | undefined;
+  /** Fires once. A number is in milliseconds since 1970. */
+  readonly at?: Date | number | undefined;
+  /** Which due times fire after an outage. Default: `last`. */
+  readonly missed?: "last" | "all" | undefined;
+  /** Default: no bytes. */
+  readonly value?: Value | undefined;
 }
 
 /** The offsets of the last records that a group has processed. */
@@ -81,6 +95,17 @@ export const RECORD_OPTIONS = {
 export const WRITE_OPTIONS = { idempotencyKey: 1, signal: 1, timeoutMs: 1 } as const;
 const checkRecord = optionCheck<RecordOptions>("txn.produce", RECORD_OPTIONS);
 const checkExpiry = optionCheck<Expiry>("A change of a key in a transaction", { ttlMs: 1 });
+const checkSchedule = optionCheck<ScheduleSettings>("A schedule", {
+  cron: 1,
+  timeZone: 1,
+  everyMs: 1,
+  at: 1,
+  missed: 1,
+  value: 1,
+  key: 1,
+  partition: 1,
+  headers: 1,
+});
 
 type KeyChange = { readonly op: "put" | "delete" } | { readonly op: "add"; readonly by: number };
 
@@ -108,6 +133,17 @@ export function wireRecord(
   };
 }
 
+/** A schedule in the JSON of a transaction or of its own route. */
+export function wireSchedule(settings: ScheduleSettings, warn: Warn): object {
+  checkSchedule(settings, warn);
+  const { cron, timeZone, everyMs, at, missed, value = "", key, partition, headers } = settings;
+  const atMs = at === undefined ? undefined : new Date(at).getTime();
+  if (Number.isNaN(atMs))
+    throw new TypeError("at must be a valid Date or a number of milliseconds");
+  const record = wireRecord(value, { key, partition, headers });
+  return { ...record, cron, time_zone: timeZone, every_ms: everyMs, at_ms: atMs, missed };
+}
+
 /** The parts of one transaction. Keys are written as `namespace/key`. */
 export class Transaction {
   readonly #expect: { readonly kv: string; readonly cas: number }[] = [];
@@ -115,6 +151,9 @@ export class Transaction {
   readonly #commit: Commit[] = [];
   readonly #settle: object[] = [];
   readonly #keys = new Map<string, KeyChange>();
+  /** By `[topic, name]` in JSON. A schedule is in at most one of the two. */
+  readonly #schedule = new Map<string, object>();
+  readonly #unschedule = new Map<string, object>();
   readonly #warn: Warn;
 
   constructor(warn: Warn) {
@@ -183,9 +222,26 @@ export class Transaction {
     return this;
   }
 
+  /** Sets a schedule or a timer. The topic must exist. It replaces an earlier change of that schedule in this transaction. */
+  schedule(topic: string, name: string, settings: ScheduleSettings): this {
+    const id = JSON.stringify([topic, name]);
+    this.#schedule.set(id, { topic, name, ...wireSchedule(settings, this.#warn) });
+    this.#unschedule.delete(id);
+    return this;
+  }
+
+  /** Cancels a schedule or a timer, if it exists. It replaces an earlier change of that schedule in this transaction. */
+  unschedule(topic: string, name: string): this {
+    const id = JSON.stringify([topic, name]);
+    this.#unschedule.set(id, { topic, name });
+    this.#schedule.delete(id);
+    return this;
+  }
+
   /** Whether the transaction would change nothing. */
   get isEmpty(): boolean {
-    return this.#produce.length + this.#commit.length + this.#settle.length + this.#keys.size === 0;
+    const named = this.#keys.size + this.#schedule.size + this.#unschedule.size;
+    return this.#produce.length + this.#commit.length + this.#settle.length + named === 0;
   }
 
   /** Whether it has neither a change nor a condition. */
@@ -206,7 +262,15 @@ export class Transaction {
       this.#commit,
       this.#settle,
     ];
-    return { expect, produce, commit, settle, kv: [...this.#keys.values()] };
+    return {
+      expect,
+      produce,
+      commit,
+      settle,
+      kv: [...this.#keys.values()],
+      ...(this.#schedule.size > 0 && { schedule: [...this.#schedule.values()] }),
+      ...(this.#unschedule.size > 0 && { unschedule: [...this.#unschedule.values()] }),
+    };
   }
 }
 

@@ -321,6 +321,47 @@ export const CLIENT_COMMANDS = {
       "ayder queue show clicks mailer",
     ],
   },
+  schedules: {
+    summary: "List, set, run and delete the schedules and timers of a topic.",
+    details:
+      "A schedule writes a record to its topic at each due time (ayder docs webhooks). The same put again changes nothing. run writes the record now, and leaves the due times as they are.",
+    arguments: [
+      { name: "action", summary: "What to do.", choices: ["list", "put", "get", "delete", "run"] },
+      TOPIC,
+      { name: "name", summary: "The schedule. For list: the prefix.", isOptional: true },
+      { name: "value", summary: "For put: the record's value. Default: empty.", isOptional: true },
+    ],
+    options: {
+      cron: { summary: "For put: fire by this cron expression.", value: "EXPRESSION" },
+      "time-zone": {
+        summary: "For put: the zone of --cron, like Europe/Berlin. Default: UTC.",
+        value: "ZONE",
+      },
+      every: { summary: "For put: fire at this interval, like 5m.", value: "TIME" },
+      at: {
+        summary: "For put: fire once, at a time like 2030-06-01T12:00Z (UTC without a zone).",
+        value: "TIME",
+      },
+      missed: {
+        summary: "For put: which due times fire after an outage. Default: last.",
+        value: "WHICH",
+        choices: ["last", "all"],
+      },
+      key: { summary: "For put: the record's key.", value: "KEY" },
+      headers: {
+        summary: "For put: the record's headers, as a JSON object of texts.",
+        value: "JSON",
+      },
+      partition: { ...PARTITION, summary: "For put: the record's partition." },
+      ...CLIENT_OPTIONS,
+    },
+    examples: [
+      `ayder schedules put clicks nightly '{"report":"day"}' --cron '0 2 * * *' --time-zone Europe/Berlin`,
+      "ayder schedules list clicks",
+      "ayder schedules run clicks nightly",
+      "ayder schedules delete clicks nightly",
+    ],
+  },
   kv: {
     summary: "Read, write, list and watch keys.",
     arguments: [

@@ -11,12 +11,18 @@ import { Messages } from "./messages.tsx";
 import { isCompacted } from "./note.ts";
 import { Partitions, recordsOf } from "./partitions.tsx";
 import { keptOf } from "./retention.ts";
+import { Schedules } from "./schedules.tsx";
 import { Settings } from "./settings.tsx";
 import { OpenTransactions } from "./transactions.tsx";
 import { WriteMessage } from "./write.tsx";
 import "./topics.css";
 
-const TABS = { messages: "Messages", partitions: "Partitions and groups", settings: "Settings" };
+const TABS = {
+  messages: "Messages",
+  partitions: "Partitions and groups",
+  schedules: "Schedules",
+  settings: "Settings",
+};
 
 function TopicFigures({ topic }: { readonly topic: Fields }): VNode {
   const sum = (of: (partition: Fields) => number): number =>
@@ -66,6 +72,7 @@ function Topic({
             <Tabs current={tab} tabs={tabs} />
             {tab === "messages" && <Messages topic={topic} query={query} />}
             {tab === "partitions" && <Partitions topic={topic} />}
+            {tab === "schedules" && <Schedules topic={topic} query={query} />}
             {tab === "settings" && <Settings topic={topic} />}
           </div>
         )}

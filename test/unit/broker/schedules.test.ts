@@ -1,0 +1,204 @@
+// Schedules on a simulated node: outages, refusals, replacements, and the memory of fired timers.
+
+import { expect, test } from "bun:test";
+import { encodeText } from "../../../src/lib/bytes.ts";
+import { succeed } from "../../../src/lib/result.ts";
+import { RecordCursor } from "../../../src/model/record.ts";
+import type { Schedule, ScheduleChange, Timing } from "../../../src/model/schedule.ts";
+import { EMPTY_TRANSACTION } from "../../../src/model/transaction.ts";
+import { Monitor } from "../../../src/monitor/mod.ts";
+import { Traffic } from "../../../src/serving/mod.ts";
+import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
+
+const DAY_MS = 86_400_000;
+const EVERY_SECOND: Timing = { kind: "every", everyMs: 1000 };
+const recordOf = (text: string) => ({
+  key: undefined,
+  headers: undefined,
+  value: encodeText(text),
+});
+let waiters = 1e6;
+
+class Scene {
+  node: SimNode;
+  readonly id: number;
+  readonly #options: SimNodeOptions;
+
+  constructor(options: SimNodeOptions = {}) {
+    this.#options = options;
+    this.node = SimNode.ready(simDisk(), options);
+    this.id = this.node.topic("t");
+  }
+
+  get now(): number {
+    return this.node.broker.now();
+  }
+
+  /** Whether the first change has changed anything, or the code of the refusal. */
+  change(...schedules: ScheduleChange[]): boolean | string | undefined {
+    let isChanged: boolean | undefined;
+    const waiter = waiters++;
+    const refused = this.node.broker.transact(
+      waiter,
+      { ...EMPTY_TRANSACTION, schedules },
+      (done) => {
+        isChanged = done.scheduled?.[0]?.isChanged;
+      },
+    );
+    const outcome = refused ? { refused } : this.node.outcome(waiter);
+    return "refused" in outcome ? outcome.refused.code : isChanged;
+  }
+
+  set(timing: Timing, more: Partial<Schedule> = {}) {
+    return this.change(setting("t", "n", timing, more));
+  }
+
+  pass(ms: number): void {
+    const untilMs = this.node.clock.wall + ms;
+    this.node.until(() => this.node.clock.wall >= untilMs);
+  }
+
+  outage(ms: number): void {
+    this.node.clock.pass(ms);
+    this.node = this.node.crashed(this.#options);
+    this.pass(400);
+  }
+
+  /** The due times that have fired, less `fromMs`. */
+  fired(fromMs: number): number[] {
+    const request = {
+      topicId: this.id,
+      partition: 0,
+      offset: 0,
+      maxRecords: 1e4,
+      maxBytes: 1 << 20,
+    };
+    const [cursor, times] = [new RecordCursor(), [] as number[]];
+    while (request.offset < this.node.broker.partition(this.id, 0).nextOffset) {
+      for (const slice of this.node.wait(this.node.broker.read(request)).slices)
+        for (cursor.open(slice).skipTo(request.offset); cursor.next(); )
+          times.push(cursor.eventTimeMs - fromMs);
+      request.offset = times.length;
+    }
+    return times;
+  }
+}
+
+const setting = (topic: string, name: string, timing: Timing, more = {}): ScheduleChange => ({
+  op: "set",
+  topic,
+  name,
+  part: 0,
+  schedule: { timing, missed: "last", partition: -1, record: recordOf("v"), ...more },
+});
+
+test.each([
+  ["last", [1000, 10_000]],
+  ["all", [1000, 2000, 3000, 4000, 5000, 10_000]],
+] as const)("after an outage, missed: %s fires %j with a limit of four", (missed, times) => {
+  const scene = new Scene({ tuning: { broker: { lateFiringsMax: 4, firingWorkMax: 3 } } });
+  const start = scene.now;
+  scene.set(EVERY_SECOND, { missed });
+  scene.pass(1200);
+
+  scene.outage(9000);
+
+  expect(scene.fired(start)).toEqual([...times]);
+  expect(scene.node.broker.firings.counts.skips).toBe(1);
+});
+
+test("another record keeps the due times, and another timing begins anew", () => {
+  const scene = new Scene();
+  const start = scene.now;
+  scene.set(EVERY_SECOND);
+  scene.pass(1500);
+
+  expect([scene.set(EVERY_SECOND), scene.set(EVERY_SECOND, { record: recordOf("w") })]).toEqual([
+    false,
+    true,
+  ]);
+  scene.pass(700);
+  const changed = scene.now - start;
+  scene.set({ kind: "every", everyMs: 2000 });
+  scene.pass(2200);
+
+  expect(scene.fired(start)).toEqual([1000, 2000, changed + 2000]);
+  expect(scene.node.texts(scene.id)).toEqual(["v", "w", "v"]);
+});
+
+test("a fired timer is remembered while a program sets it weekly, and forgotten two weeks later", () => {
+  const scene = new Scene();
+  const timing = { kind: "at", atMs: scene.now + 100 } as const;
+  scene.set(timing);
+  for (let week = 0; week < 5; week++) {
+    scene.outage(7 * DAY_MS - 5000);
+    expect(scene.set(timing, { record: recordOf(`${week}`) })).toBe(false);
+  }
+  scene.outage(14 * DAY_MS);
+
+  expect(scene.fired(timing.atMs)).toEqual([0]);
+  expect(scene.node.replica.state.schedules).toMatchObject({ size: 0, bytes: 0 });
+});
+
+test("a refused firing stays due and is a problem, until the cause is gone", () => {
+  const scene = new Scene();
+  const { broker, disk, clock } = scene.node;
+  const resources = () => ({ diskBytes: 0, memoryBytes: 1, memoryBytesMax: 4 });
+  const monitor = new Monitor({ broker: () => broker, traffic: new Traffic(), resources });
+  const refusal = () => {
+    scene.pass(3500);
+    monitor.tick(clock.monotonic, clock.wall);
+    const isProblem = monitor.problems().some(({ code }) => code === "schedule_refused");
+    return [broker.schedules.get(scene.id, "n")?.refusal?.code, isProblem];
+  };
+  const limit = (bytes: string) => {
+    const changesOf = () => succeed(new Map([["max.message.bytes", bytes]]));
+    scene.node.good(broker.configureTopics([{ name: "t", changesOf }]));
+  };
+  const timing = { kind: "at", atMs: scene.now + 3000 } as const;
+  scene.set(timing, { record: recordOf("v".repeat(2000)) });
+
+  disk.files.freeBytesLimit = 1000;
+  expect(refusal()).toEqual(["disk_full", true]);
+  expect(scene.set(timing, { record: recordOf("v".repeat(2000)) })).toBe(false);
+  expect(scene.set(timing)).toBe("disk_full");
+  limit("1500");
+  disk.files.freeBytesLimit = 2 ** 40;
+  expect(refusal()).toEqual(["payload_too_large", true]);
+  expect(scene.fired(0)).toEqual([]);
+  limit("5000");
+  scene.pass(1000);
+  expect(refusal()).toEqual([undefined, false]);
+  expect(scene.fired(timing.atMs)).toEqual([0]);
+});
+
+test("a flood of due timers in one topic does not delay another topic", () => {
+  const scene = new Scene({ tuning: { broker: { firingWorkMax: 10 } } });
+  const flood = scene.node.topic("flood");
+  const atMs = scene.now + 1000;
+  const timers = Array.from({ length: 900 }, (_, i) =>
+    setting("flood", `${i}`, { kind: "at", atMs }),
+  );
+  scene.change(...timers, setting("t", "n", { kind: "at", atMs: atMs + 100 }));
+
+  scene.pass(1300);
+
+  expect(scene.fired(atMs)).toEqual([100]);
+  expect(scene.node.broker.partition(flood, 0).nextOffset).toBeLessThan(100);
+  scene.pass(6000);
+  expect(scene.node.broker.partition(flood, 0).nextOffset).toBe(900);
+});
+
+test("at the limit of memory, a transaction can replace one timer with another", () => {
+  const scene = new Scene({ brokerLimits: { scheduleBytesMax: 200 } });
+  const timing = { kind: "at", atMs: scene.now + DAY_MS } as const;
+  const cancel = { op: "cancel", topic: "t", name: "n", part: 0 } as const;
+
+  expect(scene.set(timing)).toBe(true);
+  expect(scene.change(setting("t", "m", timing))).toBe("limit_exceeded");
+  expect(scene.change(cancel, setting("t", "m", timing))).toBe(true);
+});
+
+test("below their feature level, schedules are refused", () => {
+  expect(new Scene({ featureLevelMax: 3 }).set(EVERY_SECOND)).toBe("upgrade_pending");
+});

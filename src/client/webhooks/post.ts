@@ -8,7 +8,7 @@ import { addressGuard, isAddress } from "./addresses.ts";
 /** The part of Node's `net.Socket` that a delivery uses. */
 export interface Socket {
   on(event: string, listener: (value: never) => void): unknown;
-  write(data: Uint8Array | string): unknown;
+  write(data: Uint8Array | string, done?: () => void): unknown;
   destroy(): unknown;
 }
 
@@ -73,8 +73,14 @@ export async function post(
     }
     const reply = readHead(socket);
     socket.write(head);
-    socket.write(body);
-    return await orAbort(reply, signal);
+    const written = new Promise<void>((resolve) => {
+      socket.write(body, resolve);
+      socket.on("close", resolve);
+    });
+    const answer = await orAbort(reply, signal);
+    // An endpoint may accept a request before it has read the body, and closing the socket would cut that off.
+    if (answer.status < 300) await orAbort(written, signal);
+    return answer;
   } finally {
     socket.destroy();
     plain.destroy();
@@ -147,6 +153,7 @@ function readHead(socket: Socket): Promise<Head> {
     let text = "";
     onEnd(socket, reject);
     socket.on("data", (piece: Uint8Array) => {
+      if (text.length === HEAD_BYTES_MAX) return;
       text += new TextDecoder("latin1").decode(piece.subarray(0, HEAD_BYTES_MAX - text.length));
       for (const head of text.split(/\r?\n\r?\n/).slice(0, -1)) {
         const status = Number(/^HTTP\/1\.[01] ([1-9]\d\d)\b/.exec(head)?.[1]);

@@ -116,6 +116,25 @@ describe("the request", () => {
     await expect(sent("", { url: "file:///x" })).rejects.toThrow("must begin with http");
   });
 
+  test("is sent whole to an endpoint that answers 2xx before it reads", async () => {
+    const bytes = 16 << 20;
+    const received = Promise.withResolvers<number>();
+    const server = createServer((socket) => {
+      let count = 0;
+      socket.write("HTTP/1.1 202 Accepted\r\n\r\n");
+      socket.on("data", (piece) => {
+        count += piece.length;
+      });
+      socket.on("error", received.reject).on("close", () => received.resolve(count));
+    });
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const { job } = holdOf({ value_b64: new Uint8Array(bytes).toBase64() });
+
+    await deliver(job, standIns((server.address() as AddressInfo).port).options);
+    server.close();
+    expect(await received.promise).toBeGreaterThan(bytes);
+  });
+
   test("goes to the next address if one refuses the connection", async () => {
     const closed = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
     const ports = [closed.port, PORT];

@@ -6,11 +6,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { $ } from "bun";
 import { Webhook } from "standardwebhooks";
+import Stripe from "stripe";
 import { buildClient } from "../../packaging/client.ts";
+import { Ayder } from "../../src/client/mod.ts";
 import { hasTools } from "../support/available.ts";
 import { makeAuthority } from "../support/certificates/authority.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
-import { startNode } from "../support/process/node.ts";
+import { runCommand, startNode, waitUntil } from "../support/process/node.ts";
+import { blocksOf as codeBlocksOf } from "../support/process/samples.ts";
 
 setDefaultTimeout(120_000);
 
@@ -70,6 +73,77 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
     );
 
     expect(await run("page.js", node.url)).toMatch(output);
+  });
+
+  test("the program of the webhooks page invoices each payment once, and sends the invoice to its customer", async () => {
+    const page = await Bun.file(join(ROOT, "docs/concepts/webhooks.md")).text();
+    const blocks = codeBlocksOf(page);
+    const block = (kind: string): string => blocks.findLast((it) => it.kind === kind)?.body ?? "";
+    const [stripeSecret, secret] = [
+      "whsec_of_the_stripe_endpoint",
+      `whsec_${btoa("of the customer")}`,
+    ];
+    const directory = testDirectory();
+    await Bun.write(join(directory, "stripe"), stripeSecret);
+    await Bun.write(
+      join(directory, "ayder.toml"),
+      block("toml").replace("/run/secrets", directory),
+    );
+    const args = ["--config", join(directory, "ayder.toml")];
+    await using node = await startNode({ dataDir: join(directory, "data"), args });
+    const ayder = new Ayder({ nodes: [node.url] });
+    const invoices: unknown[] = [];
+    await using customer = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      fetch: async (request) => {
+        invoices.push(new Webhook(secret).verify(await request.text(), request.headers.toJSON()));
+        return new Response();
+      },
+    });
+    await ayder.keys.put("endpoints/cus_1", { url: customer.url.href, secret });
+    await Bun.write(
+      join(app, "billing.js"),
+      block("js").replace("http://localhost:1109", node.url),
+    );
+    await using _program = Bun.spawn(["node", "billing.js"], {
+      cwd: app,
+      env: { PATH: process.env["PATH"], ALLOW: "127.0.0.1" },
+    });
+    await waitUntil("the schedule is set", () =>
+      ayder.schedules.get("billing", "nightly").catch(() => undefined),
+    );
+
+    for (const [id, amount] of [
+      ["evt_1", 500],
+      ["evt_1", 500],
+      ["evt_2", 250],
+    ] as const) {
+      const payload = JSON.stringify({
+        id,
+        type: "payment_intent.succeeded",
+        data: { object: { customer: "cus_1", amount } },
+      });
+      const signature = await Stripe.webhooks.generateTestHeaderStringAsync({
+        payload,
+        secret: stripeSecret,
+      });
+      const request = { method: "POST", body: payload, headers: { "stripe-signature": signature } };
+      expect((await fetch(`${node.url}/hooks/payments`, request)).ok).toBe(true);
+    }
+    await waitUntil(
+      "both payments count",
+      async () => (await ayder.keys.get("paid/cus_1"))?.text() === "750",
+    );
+    expect(
+      (await runCommand([...block("sh").trim().split(" ").slice(1), "--url", node.url])).code,
+    ).toBe(0);
+
+    await waitUntil("the invoice has arrived", () => invoices.length > 0);
+    expect(invoices).toEqual([
+      { customer: "cus_1", cents: 750, date: expect.stringMatching(/^2\d{3}-/) },
+    ]);
+    expect(await ayder.keys.get("paid/cus_1")).toBeUndefined();
   });
 
   test("deliver on Node refuses loopback unless it is allowed, and verifies the name of a certificate", async () => {

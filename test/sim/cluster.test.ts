@@ -59,6 +59,9 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   steering_start_forgotten: 4,
   steering_rate_per_request: 8,
   steering_pause_ignored: 17,
+  schedule_progress_apart: 2,
+  schedule_pending_ignored: 18,
+  schedule_survives_topic: 2,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;
@@ -135,6 +138,21 @@ describe("simulations of several nodes", () => {
         reached[name] += world.transactors?.counts[name] ?? 0;
     }
     expect(Object.values(reached)).not.toContain(0);
+  });
+
+  test("fire each due time of schedules once, also on a node that starts from a restore", () => {
+    const reached: Record<string, number> = {};
+    for (let seed = 1; seed <= 12; seed++) {
+      const options = { isPlain: true, hasSchedules: true, hasBucket: seed % 3 === 0 };
+      const world = new ClusterWorld(seed, options);
+      world.run();
+      const { counts, ledger } = world.schedules ?? {};
+      for (const [what, count] of Object.entries({ ...counts, ...ledger?.counts }))
+        reached[what] = (reached[what] ?? 0) + count;
+    }
+    const firings = ["timers", "periods", "crons", "late", "skips", "runs", "restored"];
+    const others = ["cancelled", "gone", "limit_exceeded", "disk_full", "redirect_to_leader"];
+    expect([...firings, ...others].filter((what) => !reached[what])).toEqual([]);
   });
 
   test("remove replaced records and tombstones of a compacted topic, and keep its last values", () => {

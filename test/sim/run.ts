@@ -11,6 +11,7 @@
 //   --txn                  with --cluster: every seed has producers that use Kafka's transactions
 //   --epochs               with --cluster: every seed has a group of Kafka's consumer protocol
 //   --steer                with --cluster: every seed has time limits, rates, pauses and discards of work queues
+//   --schedules            with --cluster: clients set, cancel and run schedules and timers
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
 //   --bucket               with --cluster: every seed has a bucket
 //   --compact              with --cluster: every seed has a compacted topic
@@ -46,6 +47,7 @@ const { values } = parseArgs({
     txn: { type: "boolean", default: false },
     epochs: { type: "boolean" },
     steer: { type: "boolean" },
+    schedules: { type: "boolean", default: false },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
     bucket: { type: "boolean", default: false },
@@ -113,6 +115,7 @@ function clusterRun(name: string | undefined): Run {
     hasTransactions: values.txn,
     hasEpochMembers: values.epochs,
     hasSteering: values.steer,
+    hasSchedules: values.schedules,
     hasBucket: values.bucket,
     ...(bug && optionsFor(bug)),
   };
@@ -180,6 +183,8 @@ function report(result: SeedResult, withTrace: boolean): number {
     "plain",
     "txn",
     "epochs",
+    "steer",
+    "schedules",
     "noqueues",
     "noproducers",
     "bucket",

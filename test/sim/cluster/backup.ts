@@ -196,7 +196,7 @@ export class BackupJudge {
     const files = new SimDirectory(this.#prng, 512, 2 ** 28);
     const randomId = (): string =>
       Array.from({ length: 4 }, () => this.#prng.u32().toString(16).padStart(8, "0")).join("");
-    const nodeId = "restored";
+    const nodeId = "node1";
     const onDamage = (message: string): void => claim(false, message);
     atOnce(
       restoreFrom(place, this.#contents(place), { files, nodeId, randomId, target, onDamage }),
@@ -226,5 +226,6 @@ export class BackupJudge {
     const { keys } = atOnce(findMissingPacks(place.bucket, packsOf(state)));
     claim(keys.length === 0, `${what} lacks ${keys.join(", ")}`);
     this.counts.restores += 1;
+    this.#world.schedules?.resume(files, index);
   }
 }

@@ -114,6 +114,7 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     "bytes of groups' notes": state.groups.notes.bytes,
     queues: state.queues.size,
     "messages of queues": state.queues.heldCount,
+    "bytes of schedules": state.schedules.bytes,
     keys: kv.liveCount,
     "bytes of keys": kv.liveBytes,
     deadlines: kv.deadlineCount,

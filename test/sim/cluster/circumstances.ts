@@ -6,6 +6,7 @@ import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { withCompaction } from "./compaction.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
+import { withSchedules } from "./schedules.ts";
 
 const KIB = 1024;
 /** The feature levels before and after an upgrade. Releases have the levels 0, 2 and 3. */
@@ -28,6 +29,8 @@ export interface Demands {
   readonly hasEpochMembers?: boolean | undefined;
   /** Likewise. */
   readonly hasSteering?: boolean | undefined;
+  /** Never drawn by chance. */
+  readonly hasSchedules?: boolean;
   readonly hasBucket?: boolean;
   readonly hasCompaction?: boolean;
 }
@@ -48,6 +51,7 @@ export function planOf(prng: Prng, demands: Demands): ClusterPlan {
   plan = { ...plan, hasCompaction, hasBucket, hasTransactions, hasSteering };
   if (demands.hasEpochMembers ?? isDrawn("epoch group", 0.2))
     plan = { ...plan, hasEpochMembers: true, memberShare: Math.max(plan.memberShare, 0.3) };
+  if (demands.hasSchedules) plan = withSchedules(plan, prng.fork("schedule plan"));
   if (demands.isPlain) return plan;
   const pick = picker(prng.fork("circumstances"));
   const upgrade = pick(UPGRADES);

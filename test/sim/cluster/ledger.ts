@@ -24,6 +24,7 @@ import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
 import type { Produce } from "./operations.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
 import type { Verdict } from "./readable.ts";
+import { TIMED_TOPICS } from "./schedule-ledger.ts";
 import { TransactionLedger } from "./transaction-ledger.ts";
 
 /** A log entry that at least one node has applied. */
@@ -73,9 +74,11 @@ Applier.prototype.apply = function observed(this: Applier, ...args: ApplyArgumen
   observer?.(header, bytes, at);
 };
 
-/** Sets the callback that observes every log entry that a replica applies; `undefined` removes the callback. */
-export function observeApplied(by: ApplyObserver | undefined): void {
+/** Sets the callback that observes every log entry that a replica applies; `undefined` removes the callback. Returns the one before. */
+export function observeApplied(by: ApplyObserver | undefined): ApplyObserver | undefined {
+  const before = observer;
   observer = by;
+  return before;
 }
 
 export class Ledger {
@@ -85,8 +88,13 @@ export class Ledger {
   /** All Raft memberships of the simulated cluster, in the order of their commits. */
   readonly memberships: { readonly index: number; readonly membership: Membership }[] = [];
   records = 0;
-  /** Each is called with the state after each new entry. */
-  readonly onEntry: ((index: number, state: TopicsState) => void)[] = [];
+  /** Each is called with each new entry, and the state after it. */
+  readonly onEntry: ((
+    index: number,
+    state: TopicsState,
+    header: EntryHeader,
+    bytes: Uint8Array,
+  ) => void)[] = [];
   readonly transactions: TransactionLedger = new TransactionLedger(this);
   /** Id of the in-memory topic, which is not in `topics`. */
   rocketId: number | undefined;
@@ -153,7 +161,7 @@ export class Ledger {
     applyFirst.call(this.#applier, copy, viewOf(copy), 0, header);
     if (header.kind === ENTRY_KIND.commands) this.#take(copy, header);
     this.transactions.entryEnds(index, this.state);
-    for (const observe of this.onEntry) observe(index, this.state);
+    for (const observe of this.onEntry) observe(index, this.state, header, copy);
   }
 
   /** Checks that a node's log entry equals the committed entry at the same index. */
@@ -191,7 +199,8 @@ export class Ledger {
         if (commands.topicId === this.deadLettersId) this.#deadLetters(commands, bytes, data);
         else if (commands.topicId === this.compacted.id)
           this.compacted.chunk(commands, bytes, data);
-        else this.#chunk(commands, bytes, data, header.index);
+        else if (!TIMED_TOPICS.includes(this.state.byId(commands.topicId)?.name ?? ""))
+          this.#chunk(commands, bytes, data, header.index);
         data += commands.chunkDataBytes;
       } else if (commands.kind === COMMAND.groupCommitted) this.#commit(commands);
       else if (commands.kind === COMMAND.groupPositioned) this.#positioned(commands, header.index);
@@ -386,7 +395,7 @@ export class Ledger {
         claim(this.byName(command.name) === undefined, `Topic ${command.name} was created twice`);
         if (
           command.mode === modeNumber("rocket") ||
-          [COMPACTED, DEAD_LETTERS].includes(command.name)
+          [COMPACTED, DEAD_LETTERS, ...TIMED_TOPICS].includes(command.name)
         )
           this.#otherTopics.add(command.topicId);
         if (command.mode === modeNumber("rocket")) {
@@ -394,7 +403,7 @@ export class Ledger {
           this.rocketId = command.topicId;
           return;
         }
-        if (command.name === COMPACTED) return;
+        if (command.name === COMPACTED || TIMED_TOPICS.includes(command.name)) return;
         if (command.name === DEAD_LETTERS) {
           this.deadLettersId = command.topicId;
           return;

@@ -127,6 +127,7 @@ export interface ClusterPlan {
   readonly hasEpochMembers: boolean;
   /** Whether work queues get time limits, rates, pauses and discards. */
   readonly hasSteering: boolean;
+  readonly hasSchedules: boolean;
   readonly hasCompaction: boolean;
   /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
   readonly changesPolicy: boolean;
@@ -267,6 +268,7 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
     hasTransactions: false,
     hasEpochMembers: false,
     hasSteering: false,
+    hasSchedules: false,
     hasCompaction: false,
     changesPolicy: false,
     hoardShare: 0,

@@ -21,6 +21,7 @@ import { SegmentLog } from "../../../src/log/mod.ts";
 import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
 import type { TransactionKey } from "../../../src/model/transaction.ts";
 import { READER_BUGS } from "./planted-readers.ts";
+import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { STEERING_BUGS } from "./planted-steering.ts";
 import { replace, type Stall } from "./replace.ts";
 
@@ -119,6 +120,7 @@ export const STALLS = {
   },
   ...READER_BUGS,
   ...STEERING_BUGS,
+  ...SCHEDULE_BUGS,
 } satisfies Record<string, Stall>;
 
 export type StallBug = keyof typeof STALLS;

@@ -75,6 +75,7 @@ export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
   hasCompaction: bug === "tombstones_early",
   hasEpochMembers: bug.startsWith("epoch_"),
   hasSteering: bug.startsWith("steering_"),
+  hasSchedules: bug.startsWith("schedule_"),
   hasProducers: bug.startsWith("producer_"),
 });
 

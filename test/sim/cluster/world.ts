@@ -31,6 +31,7 @@ import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { IdempotentProducers } from "./producers.ts";
 import { Recovery } from "./recovery.ts";
+import { ScheduleCalls } from "./schedules.ts";
 import { ClusterTrace } from "./trace.ts";
 import { Transactors } from "./transactors.ts";
 
@@ -78,6 +79,7 @@ export class ClusterWorld {
   readonly bucket: WorldBucket | undefined;
   readonly compaction: CompactedCalls | undefined;
   readonly backup: BackupJudge | undefined;
+  readonly schedules: ScheduleCalls | undefined;
   readonly hoarders: Hoarders;
   readonly budgets = new Budgets(this);
   readonly recovery: Recovery;
@@ -146,6 +148,7 @@ export class ClusterWorld {
     this.compaction = this.plan.hasCompaction
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
+    if (this.plan.hasSchedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
     this.ledger.onEntry.push(() => this.budgets.committed());
@@ -171,8 +174,10 @@ export class ClusterWorld {
     try {
       if (!this.plan.isFormed) this.#form();
       const { durationMs, eventsMax } = this.plan;
-      while (this.now < durationMs && this.trace.step < eventsMax) this.#event(true);
+      while (this.now < durationMs && this.trace.step < eventsMax)
+        this.#event(this.schedules?.isUnderWay ?? true);
       this.#heal();
+      this.schedules?.finish();
       this.#rest();
       this.recovery.upgrade();
       this.recovery.run();

@@ -181,7 +181,8 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
       ...parametersOf("path", route.params),
       ...parametersOf("query", route.query),
       ...parametersOf("query", isStrictImplied ? StrictQuery : undefined),
-      ...(route.body === undefined ? [] : [CONTENT_ENCODING])
+      // Without a token nothing is decompressed.
+      ...(route.body === undefined || route.access === "open" ? [] : [CONTENT_ENCODING])
         .concat(route.headers ?? [])
         .map((header) => ({ ...header, in: "header", required: false })),
     ],

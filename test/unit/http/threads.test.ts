@@ -175,6 +175,7 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
     completions: new Completions(),
     admission: {},
     authority: new Authority([]),
+    hooks: new Hooks([]),
     broker: { writeGate: () => undefined, topicsChanged: 0 },
   } as unknown as HttpServices;
   const answer = (): Response => new Response();

@@ -109,6 +109,9 @@ export interface RefusedConfig {
   readonly notices: readonly ConfigNotice[];
 }
 
+const DEFAULT_TOKENS: readonly Token[] = [
+  { secret: KNOWN_TOKEN, access: "full", scope: undefined, rate: undefined },
+];
 const MEMORY_BYTES_DEFAULT = 4 * 1024 ** 3;
 /** By default, request bodies in flight may use this fraction of the memory, up to `INFLIGHT_BYTES_MAX`. */
 const INFLIGHT_MEMORY_SHARE = 1 / 16;
@@ -143,9 +146,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   if (!parsed.success || problems.length > 0) return fail({ problems, notices });
   const settings = parsed.output;
 
-  const tokens = settings.RF_BEARER_TOKENS ?? [
-    { secret: KNOWN_TOKEN, access: "full", scope: undefined, rate: undefined },
-  ];
+  const tokens = settings.RF_BEARER_TOKENS ?? DEFAULT_TOKENS;
   const tokenText = values["RF_BEARER_TOKENS"] ?? "";
   const hasKnownToken = tokens.some(({ secret }) => secret === KNOWN_TOKEN);
   const cert = fileOf(settings, "RF_TLS_CERT");

@@ -11,6 +11,7 @@ import { fail } from "../../../src/lib/result.ts";
 import { refuse } from "../../../src/model/errors.ts";
 import { Authority } from "../../../src/serving/auth.ts";
 import { Completions, WAITER_BITS } from "../../../src/serving/completions.ts";
+import { Hooks } from "../../../src/serving/hooks.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { follow, startHttpNode } from "../../support/sim/http-node.ts";
 

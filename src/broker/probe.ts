@@ -111,7 +111,7 @@ export class NodeProbe {
       idempotency_keys: state.keys.memoryBytes,
       groups: this.groupCounts().memoryBytes + this.#broker.newReaders.memoryBytes,
       queues: this.#broker.queues.memoryBytes,
-      schedules: state.schedules.bytes,
+      schedules: state.schedules.memoryBytes,
       producers: this.#broker.sequences.memoryBytes,
       transactions: this.kafkaTransactions().bytes,
       hooks: this.#broker.hooks.usage.bytes,

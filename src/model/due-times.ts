@@ -27,7 +27,8 @@ export function dueTimesOf(timing: Timing, dueMs: number): Result<After, Refusal
   }
   const key = `${timing.timeZone}\n${timing.cron}`;
   const after = parsed.get(key) ?? parse(timing.cron, timing.timeZone);
-  if (parsed.size >= PARSED_MAX) parsed.clear();
+  parsed.delete(key);
+  if (parsed.size >= PARSED_MAX) parsed.delete(parsed.keys().next().value ?? "");
   parsed.set(key, after);
   return after;
 }

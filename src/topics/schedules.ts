@@ -40,12 +40,19 @@ export class ScheduleTable {
   bytes = 0;
   readonly #byTopic = new Map<number, OfTopic>();
   readonly #arena: SlotArena;
+  /** The slots of deleted topics that are not freed yet. */
+  readonly #dropped: Iterator<number>[] = [];
   readonly #tuning: TopicsTuning;
 
   constructor(tuning: TopicsTuning) {
     const pageBytes = tuning.schedulePageBytes;
     this.#arena = new SlotArena({ pageBytes, sharedSlotBytesMax: pageBytes / 4 });
     this.#tuning = tuning;
+  }
+
+  /** The pages of the arena, and about what the heaps and the sorted lists take. */
+  get memoryBytes(): number {
+    return this.#arena.pageBytes + this.size * (OVERHEAD_BYTES - SLOT.name);
   }
 
   sizeOf(topicId: number): number {
@@ -101,7 +108,9 @@ export class ScheduleTable {
       else topic.names.insert(address);
     } else if (earlier >= 0) topic.names.remove(earlier);
     if (topic.names.size === 0) this.#byTopic.delete(topicId);
-    if (earlier >= 0) for (let i = 0; i < 4; i++) this.#moveStray();
+    // A replay has no ticks to free the slots of deleted topics, and those slots cannot be moved.
+    if (this.#dropped.length > 0) this.sweep();
+    else if (earlier >= 0) for (let i = 0; i < 4; i++) this.#moveStray();
   }
 
   /** Drops the schedules of a deleted topic. */
@@ -111,7 +120,17 @@ export class ScheduleTable {
     this.#byTopic.delete(topicId);
     this.size -= topic.names.size;
     this.bytes -= topic.bytes;
-    for (const address of topic.names.drain()) this.#arena.release(address);
+    this.#dropped.push(Iterator.from(topic.names.drain()));
+    this.sweep();
+  }
+
+  /** Frees some slots of deleted topics. All at once would block the node for a third of a second per million. */
+  sweep(): void {
+    for (let left = this.#tuning.schedulesFreedMax; left > 0 && this.#dropped.length > 0; left--) {
+      const next = this.#dropped.at(-1)?.next();
+      if (next?.done === false) this.#arena.release(next.value);
+      else this.#dropped.pop();
+    }
   }
 
   /** Adds all schedules to a state hash. Adds nothing if there are none. */

@@ -22,6 +22,8 @@ export interface TopicsTuning {
   readonly settlementsKept: number;
   /** Bytes of a memory page for schedules. At least 256. */
   readonly schedulePageBytes: number;
+  /** Number of a deleted topic's schedules that one tick or one command frees. */
+  readonly schedulesFreedMax: number;
 }
 
 /** The production sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
@@ -35,4 +37,5 @@ export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   queueMovedMax: 1000,
   settlementsKept: 1 << 16,
   schedulePageBytes: 1 << 16,
+  schedulesFreedMax: 200,
 });

@@ -206,6 +206,7 @@ const TOPICS: Choices<NonNullable<NodeTuning["topics"]>> = {
   queueMovedMax: [1, 3],
   settlementsKept: [1, 10],
   schedulePageBytes: [],
+  schedulesFreedMax: [],
 };
 
 const KV: Choices<NonNullable<NodeTuning["kv"]>> = {

@@ -52,6 +52,7 @@ export class Firings {
   /** Does a bounded amount of work, of which each topic with a due schedule gets the same share. */
   tick(): void {
     const { state, writes, gate, isLeading } = this.#replica;
+    state.schedules.sweep();
     if (state.schedules.size === 0 || !isLeading) return;
     const { firingWorkMax, firingAgainMs, backlogBytes } = this.#tuning;
     if ((gate.refusal?.code ?? "disk_full") !== "disk_full") return;

@@ -157,7 +157,7 @@ export class Schedules {
     return succeed({ outcome: { isChanged, row: row.value }, write });
   }
 
-  /** The row for a schedule that takes the place of `old`. No due time that `old` has fired comes again. */
+  /** The row for a schedule that takes the place of `old`. The due times of a name only rise, so none fires twice. */
   #replacing(
     old: ScheduleRow | undefined,
     schedule: Schedule,
@@ -165,9 +165,10 @@ export class Schedules {
   ): Result<ScheduleRow, Refusal> {
     const { timing } = schedule;
     const lastMs = old?.lastMs ?? -1;
-    if (timing.kind === "at" && timing.atMs === lastMs) {
+    if (old !== undefined && timing.kind === "at" && timing.atMs <= lastMs) {
       // A program that sets the timer at every start keeps it from being forgotten.
-      const isKept = old?.record === undefined && this.#isFresh(old, nowMs);
+      const isKept =
+        old.record !== undefined || old.dueMs - nowMs >= this.#tuning.firedTimerKeptMs / 2;
       return succeed(isKept ? old : this.fired(lastMs, nowMs));
     }
     if (old?.record !== undefined && timingText(old.timing) === timingText(timing))
@@ -178,10 +179,6 @@ export class Schedules {
     if (timing.kind === "cron" && !Number.isFinite(dueMs))
       return fail(invalidParameter("cron", timing.cron, "must match a date that exists"));
     return succeed({ ...schedule, dueMs, lastMs, late: 0 });
-  }
-
-  #isFresh(old: ScheduleRow | undefined, nowMs: number): old is ScheduleRow {
-    return old !== undefined && old.dueMs - nowMs >= this.#tuning.firedTimerKeptMs / 2;
   }
 
   /** What is remembered of a timer that has fired. */

@@ -2,12 +2,14 @@
 
 import type { InferOutput } from "valibot";
 import { fail, type Result, succeed } from "../../lib/result.ts";
+import { unitWarnings } from "../../lib/time-number.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import { EVENT_TIME_MS_MAX } from "../../model/record.ts";
 import {
   type Schedule,
   type ScheduleChange,
+  type ScheduleOutcome,
   type Timing,
   TRANSACTION_CRONS_MAX,
 } from "../../model/schedule.ts";
@@ -71,4 +73,22 @@ export function scheduleChangesOf({
     seen.add(`${topic} ${name}`);
   }
   return succeed(changes);
+}
+
+/** A warning about a timer with an odd time, or one that was not set. @param outcomes Those of `changes`, once they are decided. */
+export function timerWarnings(
+  changes: readonly ScheduleChange[],
+  outcomes: readonly ScheduleOutcome[] = [],
+): readonly string[] {
+  for (const [i, change] of changes.entries()) {
+    if (change.op !== "set" || change.schedule.timing.kind !== "at") continue;
+    const [{ atMs }, lastMs] = [change.schedule.timing, outcomes[i]?.row?.lastMs ?? -1];
+    const odd = unitWarnings("at_ms", atMs);
+    if (odd.length > 0) return odd;
+    if (atMs < lastMs)
+      return [
+        `Timer ${change.name} was not set to ${atMs}: it has fired for the later time ${lastMs}`,
+      ];
+  }
+  return [];
 }

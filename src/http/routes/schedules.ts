@@ -4,7 +4,6 @@ import { isUtf8 } from "node:buffer";
 import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { parseExactJson } from "../../lib/json.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
-import { unitWarnings } from "../../lib/time-number.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { headerListOf, isText, listedHeaders } from "../../model/header-list.ts";
 import { DUPLICATE, type PlainRecord } from "../../model/produce.ts";
@@ -20,7 +19,7 @@ import {
 } from "../../serving/mod.ts";
 import { noSuchTopic } from "../../topics/mod.ts";
 import { sentHeaders } from "../body/record-parts.ts";
-import { scheduleOf } from "../body/schedule-parts.ts";
+import { scheduleOf, timerWarnings } from "../body/schedule-parts.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
@@ -150,9 +149,6 @@ class ScheduleWriter implements WriteHandler {
     const named = change.op === "run" ? idempotencyHeaderOf(request.headers) : succeed(undefined);
     if (!named.ok) return named.error;
     const key = named.value && decodeText(named.value);
-    const timing = change.op === "set" ? change.schedule.timing : undefined;
-    const odd = unitWarnings("at_ms", timing?.kind === "at" ? timing.atMs : undefined);
-    waiters.warn(slot, [...misspelt.value, ...odd]);
     let fields: object = {};
     const maker: ReplyMaker = (_first, _count, _partition, _index, _synced, duplicate, more) => {
       const own = change.op === "run" && { duplicate: duplicate === DUPLICATE.yes };
@@ -164,6 +160,7 @@ class ScheduleWriter implements WriteHandler {
     const idempotencyKey = key === undefined ? undefined : encodeText(grant?.ownKey(key) ?? key);
     const transaction = { ...EMPTY_TRANSACTION, idempotencyKey, schedules: [change] };
     return broker.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
+      waiters.warn(slot, [...misspelt.value, ...timerWarnings([change], outcome.scheduled)]);
       fields = this.#shown(change, outcome);
     });
   }

@@ -4,7 +4,6 @@ import type * as v from "valibot";
 import { limits } from "../../config/mod.ts";
 import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
-import { unitWarnings } from "../../lib/time-number.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import { DUPLICATE } from "../../model/produce.ts";
@@ -18,7 +17,7 @@ import type {
 import { type Grant, namespaceRefusal, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { isLabel, isName, NAME_RULE } from "../../topics/mod.ts";
 import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
-import { scheduleChangesOf } from "../body/schedule-parts.ts";
+import { scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { isKey } from "../key-path.ts";
@@ -102,12 +101,11 @@ class Transactor implements WriteHandler {
       this.#tooLarge(transaction) ??
       (query.value.wide_headers === true ? undefined : wideHeaders(read.value));
     if (refusal !== undefined) return refusal;
-    waiters.warn(slot, [
+    const warnings = [
       ...misspelt.value,
       ...(read.value.warnings ?? []),
       ...warningsOf(broker, read.value.produce ?? []),
-      ...(read.value.schedule ?? []).flatMap((one) => unitWarnings("at_ms", one.at_ms)).slice(0, 1),
-    ]);
+    ];
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
       if (duplicate !== DUPLICATE.yes) {
@@ -123,6 +121,10 @@ class Transactor implements WriteHandler {
     waiters.extend(slot, timeoutOf(timeoutMs, config));
     return broker.transact(waiters.taken(slot, undefined), transaction, (came) => {
       outcome = came;
+      waiters.warn(slot, [
+        ...warnings,
+        ...timerWarnings(transaction.schedules ?? [], came.scheduled),
+      ]);
     });
   }
 

@@ -9,7 +9,12 @@ import { ScheduleTable } from "../../../src/topics/schedules.ts";
 import { TOPICS_TUNING } from "../../../src/topics/tuning.ts";
 
 const newTable = () =>
-  new ScheduleTable({ ...TOPICS_TUNING, schedulePageBytes: 512, groupBlockAddressesMax: 3 });
+  new ScheduleTable({
+    ...TOPICS_TUNING,
+    schedulePageBytes: 512,
+    schedulesFreedMax: 2,
+    groupBlockAddressesMax: 3,
+  });
 
 function setIn(table: ScheduleTable, topicId: number, name: string, dueMs: number) {
   const record = { key: undefined, headers: undefined, value: new Uint8Array(dueMs % 90) };

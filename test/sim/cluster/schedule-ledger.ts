@@ -255,9 +255,9 @@ export class ScheduleLedger {
     const value = decodeText(record?.value ?? new Uint8Array());
     const lastMs = old?.lastMs ?? -1;
     const set = { topic, name, timing, missed, partition, value, lastMs, keptMs: NEVER, late: 0 };
-    if (timing.kind === "at" && timing.atMs === lastMs) {
+    if (timing.kind === "at" && timing.atMs <= lastMs) {
       const keptMs = nowMs + this.#promised.firedTimerKeptMs / 2;
-      this.known.set(key, { ...set, dueMs: NEVER, keptMs });
+      if (old?.dueMs === NEVER) this.known.set(key, { ...old, keptMs });
     } else if (old !== undefined && Bun.deepEquals(old.timing, timing))
       this.known.set(key, { ...set, dueMs: old.dueMs, late: old.late });
     else {

@@ -29,6 +29,10 @@ export function scheduleTests(client: () => ContractClient): void {
       const again = await put(topic, "trial/ü 7", body);
 
       expect(again.json).toMatchObject({ changed: false, next_ms: [], last_ms: atMs });
+      expect((await put(topic, "trial/ü 7", { at_ms: atMs - 1 })).json).toMatchObject({
+        changed: false,
+        warnings: [expect.stringContaining("was not set")],
+      });
       expect(await records(topic)).toMatchObject([
         {
           key: "u7",

@@ -140,6 +140,37 @@ test("a fired timer is remembered while a program sets it weekly, and forgotten 
   expect(scene.node.replica.state.schedules).toMatchObject({ size: 0, bytes: 0 });
 });
 
+test("a timer that is set again after its name has moved on neither fires twice nor cancels its successor", () => {
+  const scene = new Scene();
+  const start = scene.now;
+  const at = (ms: number) => scene.set({ kind: "at", atMs: start + ms });
+  at(100);
+  scene.pass(300);
+
+  expect([at(600), at(100)]).toEqual([true, false]);
+  scene.pass(600);
+  expect(at(100)).toBe(false);
+  scene.pass(300);
+  expect(scene.fired(start)).toEqual([100, 600]);
+});
+
+test("the memory of a deleted topic's timers is freed in steps", () => {
+  const scene = new Scene({
+    tuning: { topics: { schedulePageBytes: 256, schedulesFreedMax: 10 } },
+  });
+  const { schedules } = scene.node.replica.state;
+  const timing = { kind: "at", atMs: scene.now + DAY_MS } as const;
+  scene.change(...Array.from({ length: 200 }, (_, i) => setting("t", `${i}`, timing)));
+  const bytes = schedules.memoryBytes;
+
+  scene.node.good(scene.node.broker.deleteTopic({ id: scene.id, name: "t" }));
+
+  expect(schedules.size).toBe(0);
+  expect(schedules.memoryBytes).toBeGreaterThan(bytes / 2);
+  scene.pass(1500);
+  expect(schedules.memoryBytes).toBeLessThanOrEqual(256);
+});
+
 test("a refused firing stays due and is a problem, until the cause is gone", () => {
   const scene = new Scene();
   const { broker, disk, clock } = scene.node;

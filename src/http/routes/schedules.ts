@@ -167,16 +167,18 @@ class ScheduleWriter implements WriteHandler {
 
   #changeOf(params: Params, bytes: Uint8Array): Result<ScheduleChange, Refusal> {
     const { broker, config } = this.#services;
-    const path = checkPath(SchedulePath, params);
-    if (!path.ok) return path;
-    const [op, place] = [this.#op, { ...path.value, part: 0 }];
-    if (op !== "set") return succeed({ op, ...place });
+    const op = this.#op;
     let sent: unknown;
-    const body = checkJson(ScheduleBody, bytes, (text) => {
+    const parse = (text: string): unknown => {
       sent = parseExactJson(text);
       return sent;
-    });
+    };
+    const body = op === "set" ? checkJson(ScheduleBody, bytes, parse) : succeed({});
     if (!body.ok) return body;
+    const path = checkPath(SchedulePath, params);
+    if (!path.ok) return path;
+    const place = { ...path.value, part: 0 };
+    if (op !== "set") return succeed({ op, ...place });
     const headers = sentHeaders(sent, "headers");
     if (!headers.ok) return headers;
     const schedule = scheduleOf({ ...body.value, headers: headers.value });

@@ -12,6 +12,7 @@ const LIBRARY_NAMES = [
 const SYMBOLS = {
   accept: { args: ["i32", "ptr", "ptr"], returns: "i32" },
   dup3: { args: ["i32", "i32", "i32"], returns: "i32" },
+  fallocate: { args: ["i32", "i32", "i64", "i64"], returns: "i32" },
   flock: { args: ["i32", "i32"], returns: "i32" },
   memfd_create: { args: ["ptr", "u32"], returns: "i32" },
   getpeername: { args: ["i32", "ptr", "ptr"], returns: "i32" },
@@ -69,6 +70,8 @@ const DROP_ALL = 0;
 export interface Libc {
   /** Takes an exclusive lock on an open file, without waiting. The kernel releases the lock when the process ends. */
   lockExclusive(descriptor: number): number;
+  /** Gives a file disk space up to a size, which reads as zeros. */
+  allocate(descriptor: number, bytes: number): number;
   /** Creates a file that exists in memory only. */
   createMemoryFile(name: string): number;
   /** Creates two connected, non-blocking sockets, and writes their descriptors into `pair`. */
@@ -176,6 +179,7 @@ function load(): Libc {
   };
   return {
     lockExclusive: (descriptor) => outcome(flock(descriptor, LOCK_EX_NB)),
+    allocate: (descriptor, bytes) => outcome(symbols.fallocate(descriptor, 0, 0, bytes)),
     createMemoryFile: (name) => {
       const bytes = new Uint8Array(new ArrayBuffer(1024));
       new TextEncoder().encodeInto(name, bytes.subarray(0, 200));

@@ -19,6 +19,7 @@ import { join } from "node:path";
 import { assert } from "../lib/assert.ts";
 import { FileError, type Files } from "../log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
+import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
 
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
@@ -116,6 +117,19 @@ export class NodeFiles implements Files {
       }
       writeFully(descriptor, bytes, 0, bytes.length, position);
     });
+  }
+
+  allocate(name: string, bytes: number): boolean {
+    // Whatever the cause, writing the zeros instead either works or reports it.
+    try {
+      return this.#with(name, "r+", (descriptor) => {
+        const isDone = loadLibc().allocate(descriptor, bytes) === 0;
+        if (!isDone) ftruncateSync(descriptor, 0);
+        return isDone;
+      });
+    } catch {
+      return false;
+    }
   }
 
   truncate(name: string, bytes: number): void {

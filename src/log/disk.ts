@@ -51,6 +51,11 @@ export interface Files {
   create(name: string): void;
   /** Writes all of `bytes` at `position` of an existing file, which grows if necessary. Not durable until `sync`. */
   write(name: string, position: number, bytes: Uint8Array): void;
+  /**
+   * Gives an empty file `bytes` of disk space that read as zeros, without writing them. Returns false, and does nothing, if the
+   * file system cannot. Not durable until `sync`.
+   */
+  allocate(name: string, bytes: number): boolean;
   /** Shortens a file to `bytes`. Only for sealed files that are not open: see `docs/format.md`. */
   truncate(name: string, bytes: number): void;
   /** Makes the file's bytes and size durable. */

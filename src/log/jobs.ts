@@ -145,6 +145,8 @@ export type DiskJob =
       readonly bytes: number;
       readonly header: Uint8Array;
       readonly part?: { readonly position: number; readonly bytes: number };
+      /** Has the file system provide the zeros, all at once. Where it cannot, the job does its `part`. */
+      readonly isUnwritten?: boolean;
     }
   /** Replaces a small file as a whole: writes and syncs a temporary file, renames it, and syncs the directory. */
   | { readonly kind: "replace_file"; readonly name: string; readonly bytes: Uint8Array }
@@ -186,6 +188,8 @@ export type DiskJob =
 /** The values that a background file job can return. */
 export interface JobResult {
   readonly freeBytes?: number;
+  /** The segment is prepared, without written zeros. */
+  readonly isUnwritten?: boolean;
   /** Result of the `free_bytes` job: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */
   readonly isGone?: boolean;
   /** Result of the `merge_base` job: size and last log index of the new state snapshot. */

@@ -21,18 +21,20 @@ export function runJob(files: Files, job: DiskJob): JobResult {
   switch (job.kind) {
     case "prepare_segment": {
       const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
-      const end = Math.min(position + bytes, job.bytes);
       if (position === 0) files.create(job.name);
+      const isUnwritten = job.isUnwritten === true && files.allocate(job.name, job.bytes);
+      if (isUnwritten) files.sync(job.name);
+      const end = isUnwritten ? 0 : Math.min(position + bytes, job.bytes);
       const zeros = new Uint8Array(Math.min(ZERO_PIECE_BYTES, Math.max(0, end - position)));
       for (let at = position; at < end; at += zeros.length) {
         files.write(job.name, at, zeros.subarray(0, Math.min(zeros.length, end - at)));
         files.sync(job.name);
       }
-      if (end < job.bytes) return {};
+      if (!isUnwritten && end < job.bytes) return {};
       files.write(job.name, 0, job.header);
       files.sync(job.name);
       files.syncDirectory();
-      return { freeBytes: files.freeBytes() };
+      return { freeBytes: files.freeBytes(), ...(isUnwritten && { isUnwritten }) };
     }
     case "replace_file": {
       replaceFile(files, job.name, job.bytes);

@@ -245,7 +245,9 @@ export class SegmentLog {
     assert(this.#inFlight === undefined, "Only one write may be in flight");
     if (this.#cutTo !== undefined) return false;
     const bytes = write.end - write.start;
-    if ((this.#isSealed || !this.#hasRoom(bytes)) && !this.#roll(commitIndex)) return false;
+    const shouldRoll = write.entryCount > 0 && this.#upkeep.noteWrite(bytes);
+    const mustRoll = this.#isSealed || !this.#hasRoom(bytes);
+    if ((mustRoll || shouldRoll) && !this.#roll(commitIndex) && mustRoll) return false;
     const { active } = this.segments;
     const file = this.#file;
     assert(file !== undefined, "The active segment must be open");

@@ -15,6 +15,9 @@ export interface LogTuning {
   readonly underivedMax: number;
   /** Bytes of a preallocated segment that one background job fills with zeros. An urgent job waits for one such job at most. */
   readonly prepareJobBytes: number;
+  /** While writes have this size on average, segments are preallocated without writing zeros. So many small writes end that. */
+  readonly largeWriteBytes: number;
+  readonly smallWritesMax: number;
   /** Every sealed segment is verified once in this many milliseconds. */
   readonly scrubPassMs: number;
   /** Bytes that compaction reads and writes per second; up to `reclaimHasteMax` times as many when disk space is short. */
@@ -88,6 +91,8 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   holdBytesMax: 1 << 30,
   underivedMax: 2,
   prepareJobBytes: 1 << 20,
+  largeWriteBytes: 128 << 10,
+  smallWritesMax: 256,
   scrubPassMs: 7 * 24 * 3600 * 1000,
   reclaimBytesPerSecond: 32 << 20,
   reclaimHasteMax: 8,

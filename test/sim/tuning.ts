@@ -237,6 +237,9 @@ const LOG: Choices<LogTuning> = {
   mergeDeltasMax: [0, 2],
   underivedMax: [1],
   prepareJobBytes: [4096],
+  // `drawTuning` draws these two together.
+  largeWriteBytes: [],
+  smallWritesMax: [],
   scrubPassMs: [5000],
   reclaimHasteMax: [1],
   reclaimPieceBytes: [500, 4000],
@@ -318,7 +321,7 @@ export const drawBucketTuning = (prng: Prng): Partial<BucketTuning> => drawing(p
 
 /** Chooses a simulation's tuning thresholds. */
 export function drawTuning(prng: Prng): DrawnTuning {
-  const draw = drawing(prng);
+  const [draw, sizes] = [drawing(prng), prng.fork("write sizes")];
   return {
     tuning: {
       replica: draw(REPLICA),
@@ -334,6 +337,10 @@ export function drawTuning(prng: Prng): DrawnTuning {
       sparsePieceBytes: 1 << 10,
       chunkBlockBytes: 4 << 10,
       ...draw(LOG),
+      ...(sizes.below(4) === 0 && {
+        largeWriteBytes: 150 + sizes.below(600),
+        smallWritesMax: 2 + sizes.below(20),
+      }),
     },
   };
 }

@@ -429,6 +429,14 @@ export function diskSuite(
         expect(textOf(disk, "log-1")).toBe(`header${"\0".repeat(9994)}`);
       });
 
+      test("prepare_segment can have the file system provide all zeros in its first part", async () => {
+        const part = { position: 0, bytes: 6000 };
+        const done = await job({ ...segment("log-1", 10_000), part, isUnwritten: true });
+
+        expect(done.result?.isUnwritten).toBe(true);
+        expect(textOf(disk, "log-1")).toBe(`header${"\0".repeat(9994)}`);
+      });
+
       test("replace_file replaces the content and leaves no temporary file, even after an interrupted replacement", async () => {
         disk.files.create("meta.tmp");
         disk.files.write("meta.tmp", 0, bytesOf("half of something longer"));

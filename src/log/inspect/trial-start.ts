@@ -55,6 +55,7 @@ function unchanging(files: Files): Files {
     sync: ignore,
     syncDirectory: ignore,
     keepRoom: ignore,
+    allocate: () => false,
     giveRoom: () => false,
   };
 }

@@ -25,6 +25,7 @@ import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
 import { DiskSpace } from "./space.ts";
+import { WriteSizes } from "./write-sizes.ts";
 
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
@@ -65,6 +66,9 @@ export class Upkeep {
   #isSpareNamed = true;
   /** The segment that is being preallocated (filled with zeros). */
   #preparing: SegmentHeader | undefined;
+  /** Whether the spare and the active segment were preallocated without written zeros. */
+  readonly #unwritten = { spare: false, active: false };
+  readonly #sizes: WriteSizes;
   readonly #underived: LiveSegment[];
   /** The segment whose index is being written, or whose damage has stopped that. */
   #deriving: LiveSegment | undefined;
@@ -80,6 +84,7 @@ export class Upkeep {
     this.#files = disk.files;
     this.#limits = options.limits;
     this.#tuning = { ...LOG_TUNING, ...options.limits };
+    this.#sizes = new WriteSizes(this.#tuning);
     this.#segments = segments;
     this.#randomSalt = options.randomSalt;
     this.#clusterId = recovered.meta.clusterId;
@@ -144,6 +149,12 @@ export class Upkeep {
     return this.#underived.length;
   }
 
+  /** Notes the size of a write. Returns whether the log should leave the active segment early, for one that suits small writes. */
+  noteWrite(bytes: number): boolean {
+    this.#sizes.note(bytes);
+    return this.#unwritten.active && !this.#sizes.areLarge;
+  }
+
   /**
    * Takes the preallocated segment for new writes, because `sealed` is full. Returns undefined if no segment is
    * preallocated yet, or too many sealed segments wait for their index.
@@ -160,6 +171,7 @@ export class Upkeep {
     if (ready.length >= this.#tuning.underivedMax) return undefined;
     const spare = this.#spare;
     this.#spare = undefined;
+    this.#unwritten.active = this.#unwritten.spare;
     if (sealed !== undefined && !sealed.isDerived && !this.#underived.includes(sealed))
       this.#underived.push(sealed);
     this.#prepareSpare();
@@ -331,10 +343,12 @@ export class Upkeep {
       bytes: header.fileBytes,
       header: encodeSegmentHeader(header),
       part: { position, bytes: this.#tuning.prepareJobBytes },
+      isUnwritten: position === 0 && this.#sizes.areLarge,
     };
     this.jobs.run(job, (error, result) => {
       const next = position + this.#tuning.prepareJobBytes;
-      if (error === undefined && next < header.fileBytes) {
+      this.#unwritten.spare = result?.isUnwritten === true;
+      if (error === undefined && !this.#unwritten.spare && next < header.fileBytes) {
         // Recovery removes a segment whose preallocation has not ended.
         if (!this.jobs.isEnding) this.#preparePart(header, next);
         return undefined;

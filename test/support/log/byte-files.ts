@@ -92,6 +92,10 @@ export class ByteFiles implements Files {
     // An in-memory directory never fills up, so it reserves no space.
   }
 
+  allocate(): boolean {
+    return false;
+  }
+
   giveRoom(): boolean {
     return false;
   }

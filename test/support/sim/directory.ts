@@ -127,6 +127,12 @@ export class SimDirectory implements Files {
     this.#primitive();
   }
 
+  allocate(name: string, bytes: number): boolean {
+    if (bytes > this.freeBytesLimit) return false;
+    this.write(name, 0, new Uint8Array(bytes));
+    return true;
+  }
+
   /** Writes to an open simulated file that may have been renamed or deleted. Writes as much as fits, then throws `no_space`. */
   writeTo(file: SimFile, name: string, position: number, bytes: Uint8Array): void {
     const growth = Math.max(0, position + bytes.length - file.size);

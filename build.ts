@@ -1,4 +1,4 @@
-// Compiles Ayder into one executable per target, with liburing inside.
+// Compiles Ayder into one executable per target, with liburing and `src/io/crc32c.c` inside.
 //
 //   bun build.ts                          the host's target
 //   bun build.ts --target linux-x64-musl  another one; may be given more than once
@@ -81,6 +81,8 @@ export async function compile(options: {
   readonly outfile: string;
 }): Promise<void> {
   const { entry, target, library, outfile } = options;
+  const crc32cPath = await buildCrc32c(TARGETS[target].architecture);
+  const paths = { liburingPath: library, crc32cPath };
   await Bun.build({
     ...(await bundleOptions(entry, target)),
     bytecode: true,
@@ -91,18 +93,34 @@ export async function compile(options: {
       autoloadDotenv: false,
       autoloadBunfig: false,
     },
-    plugins: [{ name: "embed-liburing", setup: (build) => embed(build, library) }],
+    plugins: [{ name: "embed-libraries", setup: (build) => embed(build, paths) }],
   });
 }
 
-/** Replaces `src/io/embedded.ts` with a module that embeds the built liburing. A run from source uses the original file. */
-function embed(build: Bun.PluginBuilder, library: string | undefined): void {
-  if (library === undefined) return;
+/** Replaces `src/io/embedded.ts` with a module that embeds the built libraries. A run from source uses the original file. */
+function embed(build: Bun.PluginBuilder, paths: Record<string, string | undefined>): void {
+  const lines = Object.entries(paths).map(([name, path]) =>
+    path === undefined
+      ? `export const ${name} = undefined;`
+      : `import ${name} from ${JSON.stringify(path)} with { type: "file" }; export { ${name} };`,
+  );
   build.onLoad({ filter: /\/src\/io\/embedded\.ts$/ }, () => ({
     loader: "ts",
-    contents: `import path from ${JSON.stringify(library)} with { type: "file" };
-export const liburingPath: string | undefined = path;`,
+    contents: lines.join("\n"),
   }));
+}
+
+/** Compiles `crc32c.c` into `dist/`, and returns the path. Undefined without a compiler: TypeScript then computes the checksums. */
+async function buildCrc32c(architecture: Architecture): Promise<string | undefined> {
+  const compiler = `${TOOL_PREFIX[architecture]}gcc`;
+  if (process.platform !== "linux" || Bun.which(compiler) === null) return undefined;
+  const out = join(DIST, `crc32c-${architecture}.so`);
+  const processor = architecture === "x64" ? "-msse4.2" : "-march=armv8-a+crc";
+  const flags = ["-O2", "-s", "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", processor];
+  await mkdir(DIST, { recursive: true });
+  await $`${compiler} ${flags} -o ${out}.${process.pid} ${join(ROOT, "src/io/crc32c.c")}`;
+  await rename(`${out}.${process.pid}`, out);
+  return out;
 }
 
 /** The short hash of the commit being built. A container build has no git checkout and passes it in `AYDER_COMMIT`. */

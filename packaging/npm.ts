@@ -2,7 +2,7 @@
 // The client library goes into `dist/client`, and `ayder/testing` into `dist/testing`.
 // npm runs this as the script `prepare`: for `npm pack`, and when it installs from a git URL.
 //
-// `src/io/load-liburing.ts` finds the package's `dist/liburing-*.so` two folders above the bundle, as it does from source.
+// `src/io/load-library.ts` finds the package's `dist/*.so` two folders above the bundle, as it does from source.
 
 import { chmod, copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";

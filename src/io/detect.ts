@@ -3,7 +3,7 @@
 import { loadLibc } from "./ffi-libc.ts";
 import { RingError } from "./ffi-uring.ts";
 import { errnoName } from "./file-errors.ts";
-import { loadLiburing } from "./load-liburing.ts";
+import { loadLiburing } from "./load-library.ts";
 import type { WatchingDisk } from "./measured-disk.ts";
 import { UringDisk } from "./uring-disk.ts";
 import { WorkerDisk } from "./worker-disk.ts";

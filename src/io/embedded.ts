@@ -1,4 +1,7 @@
-// Path of the liburing that is embedded in the binary. A run from source uses this file; the build replaces it.
+// Paths of the C libraries that are embedded in the binary. A run from source uses this file; the build replaces it.
 
-/** Path of the liburing that is embedded in the binary; undefined when run from source or built without it. */
+/** Path of the embedded liburing; undefined when run from source or built without it. */
 export const liburingPath: string | undefined = undefined;
+
+/** The same for `crc32c.c`. */
+export const crc32cPath: string | undefined = undefined;

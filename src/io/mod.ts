@@ -6,6 +6,7 @@
 export { scheduleAsBatch } from "./batch-scheduling.ts";
 export { systemClock } from "./clock.ts";
 export { openDisk, probeDisk } from "./detect.ts";
+export { loadCrc32c } from "./ffi-crc32c.ts";
 export { attempt } from "./file-errors.ts";
 export { LOCK_NAME, NodeFiles, volumeBytes, writeFully } from "./files.ts";
 export { Listener } from "./listener.ts";

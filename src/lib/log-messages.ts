@@ -34,6 +34,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   checkpoint_failed: "Cannot store a checkpoint in the bucket: trying again",
   checkpoint_lost: "The bucket has lost its newest checkpoint, or a part of it: taking another",
   checkpoint_stored: "Stored a checkpoint in the bucket",
+  checksum_in_software: "Computing Kafka's checksums without the processor's instruction",
   cluster_founded: "Founded a new cluster",
   compaction_point_restored:
     "The manifest had an outdated compaction point: using the end of the state snapshot",

@@ -6,7 +6,7 @@ import { greetingOf } from "../cli/mod.ts";
 import type { Config, ConfigNotice } from "../config/mod.ts";
 import { advertisedUrl, insecureReason, Renewal } from "../config/mod.ts";
 import { checkAddress, HttpServer } from "../http/mod.ts";
-import { Listener, reportStarted, systemClock, volumeBytes } from "../io/mod.ts";
+import { Listener, loadCrc32c, reportStarted, systemClock, volumeBytes } from "../io/mod.ts";
 import type { KafkaListener } from "../kafka/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { FatalError } from "../lib/fatal.ts";
@@ -202,7 +202,10 @@ async function kafkaOf(
 ): Promise<KafkaListener | undefined> {
   const { kafka } = serving.config;
   if (kafka === undefined) return undefined;
-  const { KafkaListener: Kafka } = await import("../kafka/mod.ts");
+  const { KafkaListener: Kafka, useNativeCrc32c } = await import("../kafka/mod.ts");
+  const crc32c = loadCrc32c(serving.config.dataDir);
+  useNativeCrc32c(crc32c.library);
+  if (crc32c.library === undefined) logger.info("checksum_in_software", { reason: crc32c.reason });
   return new Kafka(serving, kafka, {
     logger: logger.component("kafka"),
     connectionsMax: () => http.connectionsMax,

@@ -56,7 +56,7 @@ export function readHeader(bytes: Uint8Array): BatchHeader {
   const view = viewOf(bytes);
   if (view.getInt32(AT.length) !== bytes.length - AT.leaderEpoch)
     throw invalid("A partition must have exactly one batch");
-  if (crc32c(view, AT.attributes, bytes.length) !== view.getInt32(AT.checksum))
+  if (crc32c({ bytes, view }, AT.attributes, bytes.length) !== view.getInt32(AT.checksum))
     throw new BatchRefused(CODE.corruptMessage, "Batch has a wrong checksum");
   const attributes = view.getInt16(AT.attributes);
   const count = view.getInt32(AT.count);

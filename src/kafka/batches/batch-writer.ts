@@ -179,6 +179,6 @@ export class BatchWriter {
     putInt64(bytes, start + AT.baseTime, this.#baseTimeMs);
     putInt64(bytes, start + AT.maxTime, this.#maxTimeMs);
     view.setInt32(start + AT.count, this.#count);
-    view.setInt32(start + AT.checksum, crc32c(view, start + AT.attributes, end));
+    view.setInt32(start + AT.checksum, crc32c(this.#output, start + AT.attributes, end));
   }
 }

@@ -1,4 +1,7 @@
-// The checksum of Kafka's record batches: CRC-32C (RFC 3720, B.4), which Bun lacks. It reads 16 bytes at a time.
+// The checksum of Kafka's record batches: CRC-32C (RFC 3720, B.4), which Bun lacks. Without the processor's instruction, tables
+// compute it 16 bytes at a time.
+
+import type { Memory } from "./layout.ts";
 
 const POLYNOMIAL = 0x82_f6_3b_78;
 const STEP = 16;
@@ -20,8 +23,17 @@ const ofWord = (word: number, zeros: number): number =>
   (TABLE[256 * (zeros + 1) + ((word >>> 16) & 255)] as number) ^
   (TABLE[256 * zeros + (word >>> 24)] as number);
 
-/** The checksum of `view[start, end)`, as a signed number. */
-export function crc32c(view: DataView, start: number, end: number): number {
+type Native = (bytes: Uint8Array, start: number, end: number) => number;
+let native: Native | undefined;
+
+/** Makes `crc32c` use a native function, or the tables again. */
+export function useNativeCrc32c(given: Native | undefined): void {
+  native = given;
+}
+
+/** The checksum of `bytes[start, end)`, as a signed number. */
+export function crc32c({ bytes, view }: Memory, start: number, end: number): number {
+  if (native !== undefined) return native(bytes, start, end);
   let sum = -1;
   let at = start | 0;
   for (; at + STEP <= end; at += STEP)

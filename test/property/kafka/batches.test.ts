@@ -1,10 +1,12 @@
 // Record batches and their codecs, against plain implementations. `SEED=n` draws other cases.
 
 import { expect, test } from "bun:test";
-import { crc32c } from "../../../src/kafka/batches/crc32c.ts";
+import { tmpdir } from "node:os";
+import { loadCrc32c } from "../../../src/io/mod.ts";
+import { memoryOf } from "../../../src/kafka/batches/batch-reader.ts";
+import { crc32c, useNativeCrc32c } from "../../../src/kafka/batches/crc32c.ts";
 import { unpack } from "../../../src/kafka/batches/unpack.ts";
 import { CODE } from "../../../src/kafka/codes.ts";
-import { viewOf } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import {
   expected,
@@ -30,14 +32,34 @@ const codeOf = async (run: () => unknown) => {
   }
 };
 
-test("CRC-32C has the standard's check value, and is right at every length and position", () => {
-  expect(crc32c(viewOf(Buffer.from("123456789")), 0, 9) >>> 0).toBe(0xe3_06_92_83);
+function checkCrc32c(): void {
+  expect(crc32c(memoryOf(Buffer.from("123456789")), 0, 9) >>> 0).toBe(0xe3_06_92_83);
   const random = new Prng(seed);
-  const bytes = Uint8Array.from({ length: 100 }, () => random.below(256));
-  for (let start = 0; start < 5; start++)
+  const bytes = Uint8Array.from({ length: 103 }, () => random.below(256)).subarray(3);
+  for (let start = 0; start < 9; start++)
     for (let end = start; end <= 100; end++)
-      expect(crc32c(viewOf(bytes), start, end)).toBe(checksum(bytes.subarray(start, end)));
-});
+      expect(crc32c(memoryOf(bytes), start, end)).toBe(checksum(bytes.subarray(start, end)));
+}
+
+test(
+  "CRC-32C has the standard's check value, and is right at every length and position",
+  checkCrc32c,
+);
+
+const { library: native } = loadCrc32c(tmpdir());
+
+test.if(native !== undefined)(
+  "so is the processor's CRC-32C, where a compiler has built it",
+  () => {
+    useNativeCrc32c(native);
+    try {
+      checkCrc32c();
+      expect(() => crc32c(memoryOf(new Uint8Array(8)), 0, 9)).toThrow("in its buffer");
+    } finally {
+      useNativeCrc32c(undefined);
+    }
+  },
+);
 
 test.each([...CODECS])(
   "records come back unchanged from a batch with the codec $name",

@@ -18,6 +18,8 @@ export interface KafkaConfig {
   readonly advertisedPort: number | undefined;
   /** Number of partitions of a topic that a Kafka client creates without naming a number. */
   readonly partitions: number;
+  /** The `compression.type` of topics that set none. */
+  readonly compression: "uncompressed" | "producer";
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
   /** The session of a member of the consumer protocol. */
@@ -52,6 +54,7 @@ export function kafkaOf(
     advertisedHost: advertised?.host ?? (isWildcard(host) ? anyHost() : host),
     advertisedPort: advertised?.port,
     partitions: settings.RF_KAFKA_PARTITIONS,
+    compression: settings.RF_KAFKA_COMPRESSION,
     consumerSessionMs: settings.RF_KAFKA_CONSUMER_SESSION_MS,
     transactionMsMax: settings.RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS,
     produceBytesMax:

@@ -69,6 +69,11 @@ export const ConfigSchema = v.object({
     PARTITIONS_PER_TOPIC_MAX,
     "Partitions of a topic that a Kafka client creates without naming a number, for example by producing to it.",
   ),
+  RF_KAFKA_COMPRESSION: oneOf(
+    "uncompressed",
+    ["uncompressed", "producer"],
+    "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../concepts/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. The leader's value counts.",
+  ),
   RF_KAFKA_CONSUMER_SESSION_MS: duration(
     CONSUMER_SESSION_MS_DEFAULT,
     1000,

@@ -1,11 +1,13 @@
-// Fetch: waits for records, and returns them as uncompressed batches that begin at the offsets asked for.
+// Fetch: waits for records, and returns them as batches that begin at the offsets asked for.
 
 import { limits } from "../config/mod.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 import { ColdPartitions, type Held, type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
+import { compressBatches } from "./batches/compress.ts";
 import { CODE, codeOf } from "./codes.ts";
+import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
 import { type Found, isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
 import { confirmLead, failed, locate } from "./locate.ts";
@@ -126,13 +128,15 @@ const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =
 
 /** The records of one reply, within its limit and the node's memory for replies. */
 class Page {
-  readonly #call: Call;
+  readonly #call: ConnectionCall;
   readonly #bytesMax: number;
   readonly #held: Held;
   readonly #cold: ColdPartitions;
   #bytes = 0;
+  /** Its bytes before compression. */
+  #plainBytes = 0;
 
-  constructor(call: Call, bytesMax: number, cold: ColdPartitions) {
+  constructor(call: ConnectionCall, bytesMax: number, cold: ColdPartitions) {
     this.#call = call;
     this.#cold = cold;
     const { replyMemory } = call.serving;
@@ -148,18 +152,44 @@ class Page {
     this.#held.release();
   }
 
-  async read(wanted: Found): Promise<PartitionReply> {
+  /**
+   * Reads a partition. The client's limits count compressed bytes, which are known only afterwards. So each round reads what
+   * would fit uncompressed, and rounds follow until half of the room is used.
+   * @param plainBytesMax No further round begins after this many bytes before compression.
+   */
+  async read(wanted: Found, plainBytesMax: number): Promise<PartitionReply> {
+    if (this.#cold.isWaiting(wanted.topic, wanted.index, wanted.offset))
+      return withoutRecords(wanted);
+    const enough = this.#bytes + Math.min(wanted.maxBytes, this.#bytesMax - this.#bytes) / 2;
+    const plainEnough = this.#plainBytes + plainBytesMax;
+    const first = await this.#round(wanted);
+    const parts = [first.records];
+    for (let { rest } = first; rest && this.#bytes < enough && this.#plainBytes < plainEnough; ) {
+      if (!this.hasRoom) break;
+      // The next fetch gets the error of a later round.
+      const round = await this.#round(rest);
+      parts.push(round.records);
+      rest = round.rest;
+    }
+    const records = parts.length === 1 ? first.records : Buffer.concat(parts);
+    stampEpoch(records, leaderEpochOf(this.#call.broker));
+    return { ...withoutRecords(wanted), error: first.error, records };
+  }
+
+  /** `rest` is what is still wanted, if compression has left room for it. */
+  async #round(wanted: Found): Promise<{ error: number; records: Uint8Array; rest?: Found }> {
     const { broker, serving } = this.#call;
     const { topic, index, offset, nextOffset } = wanted;
-    if (this.#cold.isWaiting(topic, index, offset)) return withoutRecords(wanted);
     const before = this.#bytes;
     const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - before);
     const capacity = Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
-    const writer = new BatchWriter(broker.topicSettings(topic.id).isAppendTime, capacity);
+    const { isAppendTime } = broker.topicSettings(topic.id);
+    const writer = new BatchWriter(isAppendTime, capacity, servedCodecs(this.#call, topic.id));
     const traffic = serving.traffic.of(topic.id);
     // The first record of a reply is sent whatever its size, so that a client always gets on.
     const isFirst = (): boolean => before + writer.length === 0;
     let error: number = CODE.none;
+    let next = offset;
     this.#held.add(capacity);
     try {
       const reached = await scanRecords(this.#call, {
@@ -170,6 +200,7 @@ class Page {
         cold: this.#cold,
         visit: (cursor) => {
           if (!writer.add(cursor, isFirst() ? Infinity : bytesMax)) return false;
+          next = cursor.offset + 1;
           traffic.recordsOut += 1;
           traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
           return true;
@@ -177,22 +208,43 @@ class Page {
         bytesWanted: () => Math.max(isFirst() ? 1 : 0, bytesMax - writer.length),
       });
       // Before the end, the next record moves a consumer past a hole.
-      if (reached === nextOffset) writer.passHole(offset, reached, isFirst() ? Infinity : bytesMax);
+      if (reached === nextOffset) {
+        writer.passHole(offset, reached, isFirst() ? Infinity : bytesMax);
+        next = reached;
+      }
     } catch (failure) {
       if (!(failure instanceof DamagedRecords || failure instanceof Overtaken)) throw failure;
       if (writer.length === 0)
         error = failure instanceof Overtaken ? codeOf(failure.refusal) : CODE.storageError;
     }
     this.#held.add(Math.max(0, writer.length - capacity));
-    this.#bytes += writer.length;
-    const records = writer.finish();
-    stampEpoch(records, leaderEpochOf(broker));
-    return { ...withoutRecords(wanted), error, records };
+    const plain = writer.finish();
+    const records = writer.hasCodecs ? await this.#compress(plain, capacity) : plain;
+    this.#plainBytes += plain.length;
+    this.#bytes += records.length;
+    if (records.length === plain.length || next === nextOffset) return { error, records };
+    const maxBytes = wanted.maxBytes - records.length;
+    const count = Math.min(wanted.count, nextOffset - next);
+    return { error, records, rest: { ...wanted, offset: next, maxBytes, count } };
+  }
+
+  /** Compresses batches, and counts the result in place of their buffer. */
+  async #compress(plain: Uint8Array, capacity: number): Promise<Uint8Array> {
+    this.#held.add(plain.length);
+    const records = await compressBatches(plain);
+    const { compression } = this.#call.stats;
+    compression.inputBytes += plain.length;
+    compression.outputBytes += records.length;
+    this.#held.taken(Math.max(capacity, plain.length) + plain.length - records.length);
+    return records;
   }
 
   /** Whether another partition's records may be read. */
   get hasRoom(): boolean {
-    const left = this.#bytesMax - this.#bytes;
+    const left = Math.min(
+      this.#bytesMax - this.#bytes,
+      limits.CONSUME_BYTES_MAX - this.#plainBytes,
+    );
     return (
       this.#bytes === 0 ||
       (left > 0 && this.#call.serving.replyMemory.hasRoom(this.#call.grant.scope))
@@ -282,21 +334,25 @@ const placesOf = (wanted: readonly Wanted[]): string =>
 const hasRecords = (one: Wanted): one is Found => isFound(one) && one.offset < one.nextOffset;
 
 async function readPage(
-  call: Call,
+  call: ConnectionCall,
   request: Request,
   wanted: readonly Wanted[],
   cold: ColdPartitions,
 ): Promise<PartitionReply[]> {
-  if (!wanted.some(hasRecords)) return wanted.map(withoutRecords);
+  const readable = wanted.filter(hasRecords).length;
+  if (readable === 0) return wanted.map(withoutRecords);
   // Nothing may come between this check and the first reservation, or all who have waited would take the same room.
   const { replyMemory } = call.serving;
   const { scope } = call.grant;
   while (!replyMemory.hasRoom(scope) && !call.signal.aborted) await replyMemory.room(scope);
   const page = new Page(call, request.maxBytes, cold);
   const replies: PartitionReply[] = [];
+  const share = limits.CONSUME_BYTES_MAX / readable / 2;
   try {
     for (const one of wanted)
-      replies.push(hasRecords(one) && page.hasRoom ? await page.read(one) : withoutRecords(one));
+      replies.push(
+        hasRecords(one) && page.hasRoom ? await page.read(one, share) : withoutRecords(one),
+      );
   } finally {
     page.release();
   }

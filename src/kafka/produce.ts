@@ -10,6 +10,7 @@ import { type BatchHeader, BatchReader, memoryOf, readHeader } from "./batches/b
 import { AT, BatchRefused } from "./batches/layout.ts";
 import { unpack } from "./batches/unpack.ts";
 import { CODE, codeOf } from "./codes.ts";
+import { storedCodec } from "./compression.ts";
 import { inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
 import { errorOf, senderOf } from "./transactions.ts";
@@ -252,6 +253,7 @@ class Produce {
       limitName: unpackedMax < messageBytesMax ? UNPACKED_LIMIT : "RF_RECORD_BYTES_MAX",
       keepsEventTime: !isAppendTime,
       needsKeys: isCompacted,
+      codec: storedCodec(this.#call, topic.id, header.codec),
     };
     reader ??= new BatchReader();
     encoded.body =

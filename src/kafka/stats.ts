@@ -27,6 +27,8 @@ export class KafkaStats {
   parkedBytes = 0;
   /** Bytes of requests that have begun and wait. */
   keptBytes = (): number => 0;
+  /** Bytes of the batches of replies that should be compressed, before and after. */
+  readonly compression = { inputBytes: 0, outputBytes: 0 };
   readonly requests = new Map<string, number>();
   readonly closed = new Map<CloseReason, number>();
   /** Batches that were not stored, by Kafka's error number. */

@@ -2,7 +2,7 @@
 
 import type { Metric } from "prom-client";
 import type { KafkaStats } from "../kafka/mod.ts";
-import { counters, gauge, type Sample } from "./series.ts";
+import { counter, counters, gauge, type Sample } from "./series.ts";
 
 const labelled = (
   label: string,
@@ -29,6 +29,16 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
   ),
   counters("ayder_kafka_refused_batches_total", "Batches that got an error, by its number.", () =>
     labelled("error", stats?.refused),
+  ),
+  counter(
+    "ayder_kafka_compression_input_bytes_total",
+    "Bytes of fetched records before their compression.",
+    () => stats?.compression.inputBytes ?? 0,
+  ),
+  counter(
+    "ayder_kafka_compression_output_bytes_total",
+    "Bytes of fetched records after their compression.",
+    () => stats?.compression.outputBytes ?? 0,
   ),
   counters("ayder_kafka_closed_connections_total", "Connections that the node closed.", () =>
     labelled("reason", stats?.closed),

@@ -38,7 +38,7 @@ export const FEATURE = {
   storedGroups: 4,
   /** Feature: a partition has marks with the highest times of its records. */
   timeMarks: 4,
-  /** Feature: a topic's settings have notes, its bounds of timestamps hold, and an event time can lie before 1970. */
+  /** Feature: a topic's settings have notes, its bounds of timestamps and its compression hold, and an event time can lie before 1970. */
   exactSettings: 4,
   /** Feature: followers pass Kafka's admin requests on to the leader (the control messages of `relayed.ts`). */
   kafkaRelay: 4,
@@ -60,6 +60,8 @@ export const FEATURE = {
   packSuccessors: 4,
   /** Feature: topics have schedules and timers (`schedule.ts`). */
   schedules: 4,
+  /** Feature: a record can name the codec of its producer's batch (record flag 128). */
+  recordCodecs: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -1,10 +1,10 @@
 // A record as bytes: the same on disk, on the wire to peers and in memory. Drawn in docs/format.md.
 //
-//   flags u8 | [timestamp delta, varint] | [event time i48] | [key length, varint | key]
+//   flags u8 | [codec u8] | [timestamp delta, varint] | [event time i48] | [key length, varint | key]
 //   | [headers length, varint | headers] | value length, varint | value
 //
 // flags: 1 has a timestamp delta, 2 has a key, 4 has headers, 8 the value is null, 16 has an event time, 32 a header's
-// value is null. Other bits are 0. A hole, `64 | offsets, varint`, stands for records that compaction by key removed.
+// value is null, 128 has a codec. A hole, `64 | offsets, varint`, stands for records that compaction by key removed.
 
 import { sameBytes } from "../lib/bytes.ts";
 
@@ -26,10 +26,13 @@ export const RECORD_IS_NULL = 8;
 export const RECORD_HAS_EVENT_TIME = 16;
 /** Flag in an encoded record: the value of a header is null. The lengths of header values are one higher, and 0 is null. */
 export const RECORD_HAS_NULL_HEADERS = 32;
-/** All flags of an encoded record. A record with another bit is damaged. */
-const RECORD_FLAGS = 63;
-/** The first byte of a hole. Holes occur in archives only, never in log entries. */
+/** Flag in an encoded record: it names the codec of its producer's batch, but is not compressed. Needs `FEATURE.recordCodecs`. */
+export const RECORD_HAS_CODEC = 128;
+/** The first byte of a hole. Holes occur in archives only, never in log entries. A record with this bit is damaged. */
 export const RECORD_HOLE = 64;
+
+/** Kafka's numbers of its codecs, in their order. */
+export const CODEC = { uncompressed: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 
 /** Bytes of an event time in a record, little-endian. */
 export const EVENT_TIME_BYTES = 6;
@@ -245,6 +248,8 @@ export class RecordCursor {
   offset = -1;
   /** The `RECORD_…` flags of the current record. */
   flags = 0;
+  /** The `CODEC` that is stored with the current record; 0 when it has none. */
+  codec = 0;
   /** The time that the producer gave the current record; -1 when it has none. Other negative times lie before 1970. */
   eventTimeMs = -1;
   /** The record's timestamp, as milliseconds after the timestamp of its chunk (batch). */
@@ -302,10 +307,11 @@ export class RecordCursor {
   next(): boolean {
     if (this.position >= this.end) return false;
     const flags = this.bytes[this.position] as number;
-    if (flags > RECORD_FLAGS) return this.#nextAfterHoles();
+    if ((flags & RECORD_HOLE) !== 0) return this.#nextAfterHoles();
     this.position += 1;
     this.offset += 1;
     this.flags = flags;
+    this.codec = (flags & RECORD_HAS_CODEC) === 0 ? 0 : this.#codec();
     this.timestampDelta = (flags & RECORD_HAS_DELTA) === 0 ? 0 : this.#varint();
     this.eventTimeMs = (flags & RECORD_HAS_EVENT_TIME) === 0 ? -1 : this.#eventTime();
     this.keyStart = -1;
@@ -334,7 +340,7 @@ export class RecordCursor {
   #nextAfterHoles(): boolean {
     while (this.position < this.end) {
       const flags = this.bytes[this.position] as number;
-      if (flags <= RECORD_FLAGS) return this.next();
+      if ((flags & RECORD_HOLE) === 0) return this.next();
       if (flags !== RECORD_HOLE) return this.#broken();
       this.#passHole();
     }
@@ -352,6 +358,12 @@ export class RecordCursor {
     this.isBroken = true;
     this.position = this.end;
     return false;
+  }
+
+  #codec(): number {
+    const codec = this.bytes[this.position++] as number;
+    if (codec < CODEC.gzip || codec > CODEC.zstd) this.isBroken = true;
+    return codec;
   }
 
   #eventTime(): number {

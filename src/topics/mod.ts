@@ -26,6 +26,7 @@ export type { Queue } from "./queues.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
 export { type StoredSchedule, scheduleBytes } from "./schedules.ts";
 export {
+  type Compression,
   changeNotes,
   changeSettings,
   compactedTopic,

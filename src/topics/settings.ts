@@ -5,6 +5,7 @@ import { fail, type Result, succeed } from "../lib/result.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { cutText, invalidParameter } from "../model/invalid-parameter.ts";
 import { LEAD_MS_DEFAULT } from "../model/keyed-commands.ts";
+import type { CODEC } from "../model/record.ts";
 import type { Partitioner } from "./names.ts";
 import type { RetentionRule } from "./retention.ts";
 
@@ -13,6 +14,9 @@ export type NamedSettings = Readonly<Record<string, string>>;
 
 /** New values of settings by their names; undefined gives a setting its default. */
 export type SettingChanges = ReadonlyMap<string, string | undefined>;
+
+/** The codec in which Kafka's clients get records. `producer` is the one in which each record arrived. */
+export type Compression = keyof typeof CODEC | "producer";
 
 /** The settings of a topic besides its partitions, mode and retention rule. */
 export interface TopicSettings {
@@ -25,6 +29,8 @@ export interface TopicSettings {
   readonly isKept: boolean;
   /** Whether the topic stores no event times. */
   readonly isAppendTime: boolean;
+  /** `compression.type`; undefined if it is not set, or has no effect. */
+  readonly compression: Compression | undefined;
   /** `max.message.bytes`; `Infinity` if it is not set. */
   readonly batchBytesMax: number;
   /** Milliseconds by which an event time may be ahead of the log's clock, and behind it. */
@@ -144,11 +150,12 @@ const AHEAD = "message.timestamp.after.max.ms";
 const BEHIND = "message.timestamp.before.max.ms";
 /** Kafka 3's name for both bounds. */
 const DIFFERENCE = "message.timestamp.difference.max.ms";
+const COMPRESSION = "compression.type";
 const RETENTION = ["retention.bytes", "retention.ms"] as const;
 /**
- * `replicas` is the replication factor. `enforced` lists the bounds of timestamps that were set at feature level 4: those
- * that were stored before had no effect, and must not begin to refuse records. A retention setting is kept as a text if its
- * rule would read back differently.
+ * `replicas` is the replication factor. `enforced` lists the bounds of timestamps and the compression that were set at feature
+ * level 4: those that were stored before had no effect, and must not begin to refuse records or to send a codec that a client
+ * lacks. A retention setting is kept as a text if its rule would read back differently.
  */
 const NOTES: readonly string[] = ["replicas", "enforced", ...RETENTION];
 
@@ -174,6 +181,7 @@ export function parseSettings(text: string): TopicSettings {
     mayHaveHoles: policy.includes("compact") || wasCompacted !== undefined,
     isKept: !policy.includes("delete"),
     isAppendTime: named["message.timestamp.type"] === "LogAppendTime",
+    compression: enforced(COMPRESSION) as Compression | undefined,
     batchBytesMax: Number(named["max.message.bytes"] ?? Infinity),
     aheadMsMax: Number(enforced(AHEAD) ?? widened ?? enforced(DIFFERENCE) ?? LEAD_MS_DEFAULT),
     behindMsMax: Number(enforced(BEHIND) ?? enforced(DIFFERENCE) ?? Infinity),
@@ -237,7 +245,7 @@ export function changeNotes(
     if (text === undefined || text === namedRule(rule)[name]) delete next[name];
     else next[name] = text;
   }
-  const enforced = [AHEAD, BEHIND, DIFFERENCE]
+  const enforced = [AHEAD, BEHIND, DIFFERENCE, COMPRESSION]
     .filter((name) => (changes.has(name) ? changes.get(name) !== undefined : before.includes(name)))
     .join();
   return enforced === "" ? next : { ...next, enforced };

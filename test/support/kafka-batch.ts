@@ -93,6 +93,17 @@ export function encodeBatch(records: readonly KafkaRecord[], options: BatchOptio
   return seal(Buffer.concat([head, options.pack?.(body) ?? body]));
 }
 
+/** The batches in the records of a reply, each with the number of its codec. */
+export function batchesIn(input: Uint8Array | null): { codec: number; bytes: Buffer }[] {
+  const batches = [];
+  for (let rest = Buffer.from(input ?? []); rest.length >= 61; ) {
+    const bytes = rest.subarray(0, 12 + rest.readInt32BE(8));
+    batches.push({ codec: bytes.readInt16BE(21) & 7, bytes });
+    rest = rest.subarray(bytes.length);
+  }
+  return batches;
+}
+
 /** Reads uncompressed batches, and throws if one is not exactly right. */
 export function decodeBatches(input: Uint8Array): ReadRecord[] {
   const bytes = Buffer.from(input);

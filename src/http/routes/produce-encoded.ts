@@ -7,6 +7,7 @@ import { RECORD_HEADERS_MAX, tooManyHeaders } from "../../model/header-list.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import {
   eachHeader,
+  RECORD_HAS_CODEC,
   RECORD_HAS_DELTA,
   RECORD_HAS_NULL_HEADERS,
   RecordCursor,
@@ -30,7 +31,7 @@ const DOC: RouteDoc = {
   id: "produceEncoded",
   summary: "Produce one encoded record",
   description:
-    "The body is one record with its key, headers and event time, in the encoding of the data files and without a timestamp delta. The topic must exist.",
+    "The body is one record with its key, headers and event time, in the encoding of the data files and without a timestamp delta or a codec. The topic must exist.",
   tag: "records",
   access: "write",
   params: TopicPath,
@@ -42,7 +43,7 @@ const DOC: RouteDoc = {
 
 const INVALID = refuse(
   "invalid_parameter",
-  "Request body is not one encoded record without a timestamp delta",
+  "Request body is not one encoded record without a timestamp delta or a codec",
 );
 
 /** The route to produce an encoded record. */
@@ -113,7 +114,7 @@ function recordIn(bytes: Uint8Array): (PlainRecord & { readonly headerCount: num
   const part = (from: number, to: number) => (from < 0 ? undefined : bytes.subarray(from, to));
   const value = bytes.subarray(cursor.valueStart);
   const isValid =
-    (flags & RECORD_HAS_DELTA) === 0 &&
+    (flags & (RECORD_HAS_DELTA | RECORD_HAS_CODEC)) === 0 &&
     end === headersEnd &&
     hasNull === ((flags & RECORD_HAS_NULL_HEADERS) !== 0) &&
     !(isNull && value.length > 0);

@@ -7,6 +7,7 @@ import {
   EVENT_TIME_MS_MAX,
   putEventTime,
   putVarint,
+  RECORD_HAS_CODEC,
   RECORD_HAS_EVENT_TIME,
   RECORD_HAS_HEADERS,
   RECORD_HAS_KEY,
@@ -21,8 +22,8 @@ import { AT, ATTRIBUTE, BatchRefused, copy, MAGIC, type Memory } from "./layout.
 
 /** The smallest record of Kafka has seven fields of one byte. */
 const RECORD_BYTES_MIN = 7;
-/** Most bytes by which a record grows: its event time, and the length of its headers. */
-const GROWTH_BYTES_MAX = EVENT_TIME_BYTES + 4;
+/** Most bytes by which a record grows: its codec, its event time, and the length of its headers. */
+const GROWTH_BYTES_MAX = 1 + EVENT_TIME_BYTES + 4;
 /** Size of the output buffer that is kept. It holds the default batches of all clients; larger ones get their own. */
 const KEPT_BYTES = 1_572_864;
 /** Most records without a key that a refusal names. */
@@ -88,6 +89,8 @@ export interface RecordRules {
   readonly limitName?: string;
   readonly keepsEventTime: boolean;
   readonly needsKeys: boolean;
+  /** The codec that is stored with each record. Default: none. */
+  readonly codec?: number;
 }
 
 /** Returns bytes with a view of them. */
@@ -178,13 +181,16 @@ export class BatchReader {
     const hasTime = rules.keepsEventTime && timeMs !== -1;
     if (hasTime && Math.abs(timeMs) > EVENT_TIME_MS_MAX)
       throw new BatchRefused(CODE.invalidTimestamp, `Record has the invalid time ${timeMs}`);
+    const { codec = 0 } = rules;
     let to = this.#to;
     output.bytes[to++] =
+      (codec === 0 ? 0 : RECORD_HAS_CODEC) |
       (hasTime ? RECORD_HAS_EVENT_TIME : 0) |
       (keyBytes < 0 ? 0 : RECORD_HAS_KEY) |
       (headers === 0 ? 0 : RECORD_HAS_HEADERS) |
       (nullShift === 0 ? 0 : RECORD_HAS_NULL_HEADERS) |
       (valueBytes < 0 ? RECORD_IS_NULL : 0);
+    if (codec !== 0) output.bytes[to++] = codec;
     if (hasTime) {
       to = putEventTime(output.bytes, to, timeMs);
       this.eventMsMax = Math.max(this.eventMsMax, timeMs);

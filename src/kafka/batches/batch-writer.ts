@@ -1,4 +1,5 @@
-// Converts stored records to uncompressed record batches, for a fetch.
+// Converts stored records to uncompressed record batches, for a fetch. A batch that should be compressed names its codec and
+// has no checksum: `compress.ts` completes it.
 
 import {
   putVarint,
@@ -27,13 +28,17 @@ export const timeOf = (cursor: RecordCursor): number =>
 
 /** The batches of one partition in a reply. */
 export class BatchWriter {
+  /** Whether a batch names a codec, so that the result needs `compressBatches`. */
+  hasCodecs = false;
   readonly #writer: WireWriter;
   readonly #isAppendTime: boolean;
+  readonly #codecs: readonly number[];
   #output: Memory;
   #input: Memory;
   /** Where the open batch begins; -1 if none is open. */
   #start = -1;
   #count = 0;
+  #codec = 0;
   #hasAppendTimes = false;
   #baseOffset = 0;
   #lastOffset = 0;
@@ -43,8 +48,12 @@ export class BatchWriter {
   #at = 0;
   #headers = 0;
 
-  /** @param isAppendTime Whether clients are told that the time of a record without an event time is that of the log. */
-  constructor(isAppendTime: boolean, capacity: number) {
+  /**
+   * @param isAppendTime Whether clients are told that the time of a record without an event time is that of the log.
+   * @param codecs The codec of a record's batch, for each codec that can be stored with the record. Default: none.
+   */
+  constructor(isAppendTime: boolean, capacity: number, codecs: readonly number[] = []) {
+    this.#codecs = codecs;
     this.#isAppendTime = isAppendTime;
     this.#writer = new WireWriter(capacity);
     this.#output = memoryOf(this.#writer.bytes);
@@ -61,9 +70,11 @@ export class BatchWriter {
     const writer = this.#writer;
     const timeMs = timeOf(cursor);
     const isAppendTime = this.#isAppendTime && cursor.eventTimeMs === -1;
+    const codec = this.#codecs[cursor.codec] ?? 0;
     // With the log's times, clients give the batch's time to all its records.
     const isNew =
       this.#start < 0 ||
+      codec !== this.#codec ||
       writer.length - this.#start > BATCH_BYTES ||
       cursor.offset - this.#baseOffset > OFFSET_DELTA_MAX ||
       isAppendTime !== this.#hasAppendTimes ||
@@ -82,7 +93,7 @@ export class BatchWriter {
       this.#measureHeaders(cursor);
     const size = sizeOf(length) | 0;
     if (writer.length + size + (isNew ? AT.records : 0) > bytesMax) return false;
-    if (isNew) this.#begin(cursor.offset, timeMs);
+    if (isNew) this.#begin(cursor.offset, timeMs, codec);
     this.#hasAppendTimes = isAppendTime;
 
     let to = this.#reserve(size);
@@ -112,7 +123,7 @@ export class BatchWriter {
   passHole(from: number, to: number, bytesMax: number): void {
     const first = this.length === 0 ? from : this.#lastOffset + 1;
     if (first >= to || this.length + AT.records > bytesMax) return;
-    this.#begin(first, -1);
+    this.#begin(first, -1, 0);
     this.#lastOffset = Math.min(to - 1, first + OFFSET_DELTA_MAX);
   }
 
@@ -154,8 +165,10 @@ export class BatchWriter {
     return at;
   }
 
-  #begin(offset: number, timeMs: number): void {
+  #begin(offset: number, timeMs: number, codec: number): void {
     this.#end();
+    this.#codec = codec;
+    this.hasCodecs ||= codec !== 0;
     this.#start = this.#reserve(AT.records) | 0;
     this.#count = 0;
     this.#baseOffset = offset;
@@ -174,11 +187,13 @@ export class BatchWriter {
     putInt64(bytes, start + AT.baseOffset, this.#baseOffset);
     view.setInt32(start + AT.length, end - start - AT.leaderEpoch);
     view.setInt8(start + AT.magic, MAGIC);
-    view.setInt16(start + AT.attributes, this.#hasAppendTimes ? ATTRIBUTE.isAppendTime : 0);
+    const timeType = this.#hasAppendTimes ? ATTRIBUTE.isAppendTime : 0;
+    view.setInt16(start + AT.attributes, timeType | this.#codec);
     view.setInt32(start + AT.lastOffsetDelta, this.#lastOffset - this.#baseOffset);
     putInt64(bytes, start + AT.baseTime, this.#baseTimeMs);
     putInt64(bytes, start + AT.maxTime, this.#maxTimeMs);
     view.setInt32(start + AT.count, this.#count);
-    view.setInt32(start + AT.checksum, crc32c(this.#output, start + AT.attributes, end));
+    if (this.#codec === 0)
+      view.setInt32(start + AT.checksum, crc32c(this.#output, start + AT.attributes, end));
   }
 }

@@ -83,6 +83,17 @@ test("an incomplete record is invalid at any length", () => {
   }
 });
 
+test("a record names one of four codecs, or is invalid", () => {
+  for (let codec = 0; codec < 256; codec++) {
+    const cursor = new RecordCursor().reset(Uint8Array.of(128, codec, 1, 7, 0, 0), 0, 6);
+    const isKnown = codec >= 1 && codec <= 4;
+    expect([cursor.next(), cursor.isBroken]).toEqual([isKnown, !isKnown]);
+    if (!isKnown) continue;
+    expect([cursor.codec, cursor.valueStart, cursor.valueEnd]).toEqual([codec, 3, 4]);
+    expect([cursor.next(), cursor.codec]).toEqual([true, 0]);
+  }
+});
+
 test("a part of a larger body is stored", () => {
   fc.assert(
     fc.property(bytes(100), fc.nat({ max: 100 }), fc.nat({ max: 100 }), (body, left, right) => {

@@ -60,7 +60,8 @@ export function roundTrip(
   const header = readHeader(batch);
   const packed = batch.subarray(AT.records);
   const records = memoryOf(unpack?.(header.codec, packed) ?? packed);
-  const rules = { recordBytesMax: 1 << 20, keepsEventTime: true, needsKeys: false };
+  const { codec } = header;
+  const rules = { recordBytesMax: 1 << 20, keepsEventTime: true, needsKeys: false, codec };
   const stored = reader.convert(header, records, 0, rules);
   const cursor = new RecordCursor().reset(stored, 0, stored.length);
   const writer = new BatchWriter(false, 16);

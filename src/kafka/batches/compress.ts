@@ -1,0 +1,95 @@
+// Compresses the batches of a reply. Records are stored uncompressed, so this is the last step of a fetch.
+
+import { promisify } from "node:util";
+import { gzip, gzipSync, constants as zlib, zstdCompress, zstdCompressSync } from "node:zlib";
+import { viewOf } from "../../lib/bytes.ts";
+import { CODEC } from "../../model/record.ts";
+import { Pace } from "../steps.ts";
+import { int32At } from "../wire/reader.ts";
+import { memoryOf } from "./batch-reader.ts";
+import { type BlockFormat, LZ4, packBlocks, SNAPPY } from "./block-packers.ts";
+import { crc32c } from "./crc32c.ts";
+import { AT, ATTRIBUTE } from "./layout.ts";
+
+/** Fewer bytes of records are not worth the time that a compressor needs to start. */
+const RECORDS_BYTES_MIN = 128;
+/** gzip and zstd take up to this many bytes on the main thread, and more in the runtime's threads. */
+const INLINE_BYTES_MAX = 32_768;
+/** The pieces in which a thread hands over its output. Each waits for the event loop. */
+const CHUNK_BYTES = 262_144;
+/** The fastest level of gzip and zstd, because every fetch pays for it. */
+const LEVEL = 1;
+
+type Packer = (records: Uint8Array, pace: Pace) => Uint8Array | Promise<Uint8Array>;
+
+/** Batches wait in two lines, so that the threads and the memory of compressors do not grow with the number of connections. */
+const lines: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
+
+function inLine(task: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  const output = (lines.shift() as Promise<unknown>).then(task);
+  const done = (): void => undefined;
+  lines.push(output.then(done, done));
+  return output;
+}
+
+function byRuntime(
+  now: (input: Uint8Array, options: object) => Uint8Array,
+  later: (input: Uint8Array, options: object) => Promise<Uint8Array>,
+  optionsOf: (bytes: number) => object,
+): Packer {
+  return (records) =>
+    records.length <= INLINE_BYTES_MAX
+      ? now(records, optionsOf(records.length))
+      : inLine(() => later(records, { ...optionsOf(records.length), chunkSize: CHUNK_BYTES }));
+}
+
+function byBlocks(format: BlockFormat): Packer {
+  return (records, pace) =>
+    records.length <= INLINE_BYTES_MAX
+      ? packBlocks(format, records, pace)
+      : inLine(() => packBlocks(format, records, pace));
+}
+
+const PACKERS: Readonly<Record<number, Packer>> = {
+  [CODEC.gzip]: byRuntime(gzipSync, promisify(gzip), () => ({ level: LEVEL })),
+  [CODEC.snappy]: byBlocks(SNAPPY),
+  [CODEC.lz4]: byBlocks(LZ4),
+  // With the size in the frame, librdkafka need not guess it and start again.
+  [CODEC.zstd]: byRuntime(zstdCompressSync, promisify(zstdCompress), (pledgedSrcSize) => ({
+    pledgedSrcSize,
+    params: { [zlib.ZSTD_c_compressionLevel]: LEVEL },
+  })),
+};
+
+/**
+ * Takes uncompressed batches whose attributes name the codec that each should have. Those with a codec need no checksum.
+ * Resolves to valid batches in new memory, which are never longer: one that does not shrink stays uncompressed. The input is
+ * only read, and must not change meanwhile.
+ */
+export async function compressBatches(batches: Uint8Array): Promise<Uint8Array> {
+  const pace = new Pace();
+  const output: Uint8Array[] = [];
+  for (let at = 0; at < batches.length; ) {
+    const batch = batches.subarray(at, at + AT.leaderEpoch + int32At(batches, at + AT.length));
+    at += batch.length;
+    output.push(await compressed(batch, pace));
+    if (pace.isOver()) await pace.rest();
+  }
+  return Buffer.concat(output);
+}
+
+async function compressed(batch: Uint8Array, pace: Pace): Promise<Uint8Array> {
+  const attributes = viewOf(batch).getInt16(AT.attributes);
+  const pack = PACKERS[attributes & ATTRIBUTE.codec];
+  if (pack === undefined) return batch;
+  const records = batch.subarray(AT.records);
+  const packed = records.length < RECORDS_BYTES_MIN ? records : await pack(records, pace);
+  const hasShrunk = packed.length < records.length;
+  const sealed = Buffer.concat([batch.subarray(0, AT.records), hasShrunk ? packed : records]);
+  const memory = memoryOf(sealed);
+  const { view } = memory;
+  view.setInt32(AT.length, sealed.length - AT.leaderEpoch);
+  if (!hasShrunk) view.setInt16(AT.attributes, attributes & ~ATTRIBUTE.codec);
+  view.setInt32(AT.checksum, crc32c(memory, AT.attributes, sealed.length));
+  return sealed;
+}

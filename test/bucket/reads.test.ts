@@ -7,7 +7,7 @@ import { FETCH } from "../../src/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
-import { decodeBatches } from "../support/kafka-batch.ts";
+import { decodeBatches, GZIPPED } from "../support/kafka-batch.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { waitUntil } from "../support/process/node.ts";
@@ -77,6 +77,7 @@ describe.skipIf(!hasMinio())("records in packs", () => {
       env: {
         ...minio.env,
         ...KAFKA_ENV,
+        RF_KAFKA_COMPRESSION: "producer",
         RF_LOCAL_BYTES: "1",
         RF_SEGMENT_BYTES: `${1 << 20}`,
         RF_BODY_BYTES_MAX: `${1 << 19}`,
@@ -94,7 +95,9 @@ describe.skipIf(!hasMinio())("records in packs", () => {
     expect(await ask(leader, "/broker/groups/t/q", queue, "PUT")).toMatchObject({ ok: true });
     using kafka = await kafkaOf(leader);
     for (let offset = 0; offset < COUNT; offset += BATCH) {
-      expect((await kafka.produce("t", 0, RECORDS.slice(offset, offset + BATCH))).error).toBe(0);
+      const options = offset % (2 * BATCH) === 0 ? GZIPPED : {};
+      const records = RECORDS.slice(offset, offset + BATCH);
+      expect((await kafka.produce("t", 0, records, options)).error).toBe(0);
       const first = await page(leader, `offset=${offset}&limit=1`);
       expect(first).toMatchObject({ messages: [{ offset }] });
       times.push(first.messages[0].timestamp_ms);
@@ -195,6 +198,8 @@ describe.skipIf(!hasMinio())("records in packs", () => {
         fetched.push(...records);
       }
       expect(fetched).toMatchObject(RECORDS);
+      const compressed = await metrics(leader.url, ["ayder_kafka_compression_input_bytes_total"]);
+      expect(compressed).not.toEqual([0]);
       const timeMs = times[17] ?? 0;
       const { topics } = await kafka.ask(LIST_OFFSETS, {
         topics: [{ name: "t", partitions: [{ timeMs }] }],

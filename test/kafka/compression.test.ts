@@ -84,6 +84,7 @@ async function read(from: KafkaClient, name: string, { offset = 0, maxBytes = MI
     expect(bytes.readInt32BE(17)).toBe(checksum(bytes.subarray(21)));
     const body = bytes.subarray(61);
     const records = codec === 0 ? body : await unpack(codec, body, 1.1 * MIB);
+    bytes.writeInt16BE(0, 21);
     plain.push(seal(Buffer.concat([bytes.subarray(0, 61), records])));
   }
   return {

@@ -134,11 +134,11 @@ test("a stored record with more headers keeps them in a dead letter, a redrive a
   const [{ lease, header_list: list }] = (await ask("/broker/lease", queue)).messages;
   expect(list).toHaveLength(count);
   await ask("/broker/settle", { ...queue, reject: [{ lease, reason: "no" }] });
-  expect(await waitUntil("the letter", () => headersAt("dead", 0))).toBe(count + 6);
+  expect(await waitUntil("the letter", () => headersAt("dead", 0))).toBe(count + 7);
   await ask("/broker/delete-before", { topic: "jobs", partition: 0, before_offset: 1 });
   expect(await ask("/broker/redrive", { from: "dead" })).toMatchObject({ copied: 1 });
-  expect(await headersAt("jobs", 1)).toBe(count + 2);
-  expect(only((await kafka.fetch("jobs", 0, 1)).records).headers).toHaveLength(count + 2);
+  expect(await headersAt("jobs", 1)).toBe(count + 3);
+  expect(only((await kafka.fetch("jobs", 0, 1)).records).headers).toHaveLength(count + 3);
 
   const backup = join(directory.path, "backup");
   const target = ["--token", ADMIN];
@@ -147,7 +147,7 @@ test("a stored record with more headers keeps them in a dead letter, a redrive a
     ["restore", backup, node.url, "--topic", "dead", "--as", "copy"],
   ])
     expect(await runCommand([...args, ...target])).toMatchObject({ code: 0 });
-  expect(await headersAt("copy", 0)).toBe(count + 6);
+  expect(await headersAt("copy", 0)).toBe(count + 7);
 });
 
 test("a commit of more positions than one step takes stores the last, and answers for each", async () => {

@@ -1,5 +1,7 @@
 // Kafka's record batches, written and read plainly and independently of the listener's code.
 
+import { gunzipSync, gzipSync } from "node:zlib";
+
 type Bytes = Uint8Array | string | null;
 
 /** A record to write. A missing key or value is null. */
@@ -29,6 +31,9 @@ export interface BatchOptions {
   /** Compresses or damages the records. */
   readonly pack?: (records: Buffer) => Uint8Array;
 }
+
+/** The options of a batch in gzip. */
+export const GZIPPED: BatchOptions = { attributes: 1, pack: (records) => gzipSync(records) };
 
 const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   let sum = byte;
@@ -104,9 +109,9 @@ export function batchesIn(input: Uint8Array | null): { codec: number; bytes: Buf
   return batches;
 }
 
-/** Reads uncompressed batches, and throws if one is not exactly right. */
+/** Reads batches that are uncompressed or in gzip, and throws if one is not exactly right. */
 export function decodeBatches(input: Uint8Array): ReadRecord[] {
-  const bytes = Buffer.from(input);
+  let bytes = Buffer.from(input);
   const records: ReadRecord[] = [];
   let at = 0;
   const number = (): number => {
@@ -128,13 +133,18 @@ export function decodeBatches(input: Uint8Array): ReadRecord[] {
   };
   while (at < bytes.length) {
     const head = bytes.subarray(at, at + 61);
-    const end = at + 12 + head.readInt32BE(8);
+    let end = at + 12 + head.readInt32BE(8);
     demand(checksum(bytes.subarray(at + 21, end)) === head.readInt32BE(17), "checksum");
     const [baseOffset = 0, baseMs = 0, maxMs = 0] = [0, 27, 35].map((i) =>
       Number(head.readBigInt64BE(i)),
     );
     const isAppendTime = (head.readInt16BE(21) & 8) !== 0;
     at += 61;
+    if ((head.readInt16BE(21) & 7) === GZIPPED.attributes) {
+      const plain = gunzipSync(bytes.subarray(at, end));
+      bytes = Buffer.concat([plain, bytes.subarray(end)]);
+      [at, end] = [0, plain.length];
+    }
     for (let count = head.readInt32BE(57); count > 0; count--) {
       const length = number();
       const recordEnd = at++ + length;

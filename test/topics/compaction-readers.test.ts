@@ -5,11 +5,12 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../support/kafka.ts";
+import { GZIPPED } from "../support/kafka-batch.ts";
 import { run } from "../support/process/backup.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { garble } from "../support/process/data-directory.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";
-import { call } from "../support/process/node-client.ts";
+import { call, metrics } from "../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
 
@@ -53,12 +54,19 @@ async function ask(url: string, path: string, body?: object): Promise<Reply> {
   return (await (await call(url, path, init)).json()) as Reply;
 }
 
-async function fill(url: string): Promise<void> {
+/** @param kafka Writes every other batch, in gzip. */
+async function fill(url: string, kafka?: KafkaClient): Promise<void> {
   const topic = { name: "t", partitions: 1, settings: { "cleanup.policy": "compact" } };
   // A new cluster stores settings once its leader has learned the versions of all nodes.
   await waitUntil("the topic exists", async () => !(await ask(url, "/broker/topics", topic)).error);
   for (let at = 0; at < WRITTEN; at += 200) {
-    const records = OFFSETS.slice(at, at + 200).map((offset) => ({
+    const offsets = OFFSETS.slice(at, at + 200);
+    if (kafka !== undefined && at % 400 === 0) {
+      const batch = offsets.map((offset) => ({ key: keyAt(offset), value: valueAt(offset) }));
+      expect((await kafka.produce("t", 0, batch, GZIPPED)).error).toBe(0);
+      continue;
+    }
+    const records = offsets.map((offset) => ({
       key_b64: keyAt(offset).toBase64(),
       value: valueAt(offset),
     }));
@@ -161,10 +169,11 @@ test("a node serves a compacted topic to every reader, and its backup has the sa
   const threads = { RF_HTTP_THREADS: "2", RF_HTTP_THREADS_FROM: "0" };
   await using node = await startNode({
     dataDir,
-    env: { ...SMALL_SEGMENTS, ...KAFKA_ENV, ...threads },
+    env: { ...SMALL_SEGMENTS, ...KAFKA_ENV, ...threads, RF_KAFKA_COMPRESSION: "producer" },
   });
   const { url } = node;
-  await fill(url);
+  using kafka = await KafkaClient.connect(await kafkaPort(node), { token: "dev" });
+  await fill(url, kafka);
   await compacted(url);
 
   await expectHttpReaders(url);
@@ -174,7 +183,6 @@ test("a node serves a compacted topic to every reader, and its backup has the sa
   ).toBe(undefined);
   expect((await ask(url, "/broker/groups/t")).groups).toMatchObject([{ lag: 0 }]);
 
-  using kafka = await KafkaClient.connect(await kafkaPort(node), { token: "dev" });
   const fetched: number[] = [];
   for (let offset = 0; offset < WRITTEN; offset = (fetched.at(-1) ?? 0) + 1) {
     const { records } = await kafka.fetch("t", 0, offset, { maxBytes: 2000 });
@@ -182,6 +190,7 @@ test("a node serves a compacted topic to every reader, and its backup has the sa
     fetched.push(...records.map((record) => record.offset));
   }
   expect(fetched).toEqual(LAST);
+  expect(await metrics(url, ["ayder_kafka_compression_input_bytes_total"])).not.toEqual([0]);
 
   const parquet = await run("export", url, "--topic", "t", "--to", join(path, "files"), "--json");
   expect(parquet.json).toMatchObject({ records: LAST.length });

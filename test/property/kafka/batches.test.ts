@@ -4,9 +4,11 @@ import { expect, test } from "bun:test";
 import { tmpdir } from "node:os";
 import { loadCrc32c } from "../../../src/io/mod.ts";
 import { memoryOf } from "../../../src/kafka/batches/batch-reader.ts";
+import { LZ4, packBlocks, SNAPPY } from "../../../src/kafka/batches/block-packers.ts";
 import { crc32c, useNativeCrc32c } from "../../../src/kafka/batches/crc32c.ts";
 import { unpack } from "../../../src/kafka/batches/unpack.ts";
 import { CODE } from "../../../src/kafka/codes.ts";
+import { Pace } from "../../../src/kafka/steps.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import {
   expected,
@@ -110,4 +112,26 @@ test("damaged requests, batches and compressed data get a known error or a valid
   expect(faults, `seed ${seed}`).toEqual([]);
   for (const { cases: tried, taken } of cases.values())
     expect(taken > 0 && taken < tried).toBe(true);
+});
+
+test(`LZ4 and Snappy give back any mix of noise and repetitions (seed ${seed})`, async () => {
+  const random = new Prng(seed);
+  const lengths = [0, 1, 4, 11, 12, 13, 15, 19, 60, 61, 64, 65, 270, 274, 2048, 65_535, 65_536];
+  const length = () => lengths[random.below(lengths.length)] as number;
+  for (let round = 0; round < 200; round++) {
+    let input = Buffer.alloc(0);
+    for (let pieces = 1 + random.below(8); pieces > 0; pieces--) {
+      const piece = Buffer.alloc(length());
+      if (input.length > 0 && random.chance(0.5)) piece.fill(input.subarray(-length()));
+      else for (let i = 0; i < piece.length; i++) piece[i] = random.below(256);
+      input = Buffer.concat([input, piece]);
+    }
+    for (const [codec, format] of [
+      [2, SNAPPY],
+      [3, LZ4],
+    ] as const) {
+      const packed = await packBlocks(format, input, new Pace());
+      expect(input.equals(await unpack(codec, packed, 1 << 20))).toBe(true);
+    }
+  }
 });

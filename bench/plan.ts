@@ -1,5 +1,5 @@
 // The benchmarks that `npm run bench` runs, with their arguments and the programs that they need. The arguments keep the
-// whole run at about 30 minutes on two cores.
+// whole run at about 35 minutes on two cores.
 
 import { PEERS } from "./peers/systems.ts";
 
@@ -16,6 +16,8 @@ const programs =
   (...names: readonly string[]) =>
   (): string[] =>
     names.filter((name) => Bun.which(name) === null);
+
+const missingForKafka = programs("go", "java", ...(process.env["KAFKA_LIBS"] ? [] : ["mvn"]));
 
 const missingPeers = (): string[] =>
   PEERS.flatMap((peer) => {
@@ -35,8 +37,9 @@ const entry = (name: string, missing: Benchmark["missing"], ...commands: string[
 });
 
 const PLAN: readonly Benchmark[] = [
-  // A shorter turn can end before NATS has answered its first batches.
-  entry("peers", missingPeers, "bench/peers/run.ts --rounds 3 --seconds 4"),
+  entry("kafka", missingForKafka, "bench/kafka/run.ts"),
+  entry("kafka-disk", missingForKafka, "bench/kafka/disk.ts"),
+  entry("peers", missingPeers, "bench/peers/run.ts --rounds 3 --seconds 2"),
   entry("published", programs(), "bench/published.ts"),
   entry("ratios", programs(), "bench/ratios.ts --seconds 2"),
   entry("failover", programs(), "bench/cluster-failover.ts --kills 20"),
@@ -48,11 +51,6 @@ const PLAN: readonly Benchmark[] = [
     programs("redis-server"),
     "bench/workers.ts",
     "bench/workers.ts --prefetch 0 --name workers-no-prefetch",
-  ),
-  entry(
-    "kafka",
-    programs("kcat", "redis-server", "redis-cli", "redis-benchmark"),
-    "bench/kafka.ts",
   ),
   entry("compaction", programs(), "bench/compaction.ts --seconds 3"),
   entry("import", programs(), "bench/import.ts --mb 200"),

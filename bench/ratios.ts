@@ -1,7 +1,7 @@
-// Compares Ayder with a route that stores nothing, with itself in other settings, and with release 0.2.0. Both sides of
+// Compares Ayder with a route that stores nothing, and with itself in other settings. Both sides of
 // a comparison run by turns, and its ratio is the median of the ratios of the rounds.
-// Usage: bun bench/ratios.ts [--only single,limit,threads,forward,cluster,p99,start] [--rounds 7] [--seconds 1]
-//        [--keys 2000000] [--binary dist/ayder-linux-x64] [--name ratios]
+// Usage: bun bench/ratios.ts [--only single,limit,threads,forward,cluster,p99] [--rounds 7] [--seconds 1]
+//        [--binary dist/ayder-linux-x64] [--name ratios]
 // With `--only`, the result is saved only if `--name` is given.
 
 import { join, resolve } from "node:path";
@@ -16,7 +16,6 @@ const { values } = parseArgs({
     only: { type: "string" },
     rounds: { type: "string", default: "7" },
     seconds: { type: "string", default: "1" },
-    keys: { type: "string", default: "2000000" },
     binary: { type: "string", default: process.env["AYDER_BINARY"] || built },
     name: { type: "string" },
   },
@@ -24,7 +23,6 @@ const { values } = parseArgs({
 const numbers = {
   rounds: Number(values.rounds),
   seconds: Number(values.seconds),
-  keys: Number(values.keys),
 };
 for (const [name, value] of Object.entries(numbers))
   if (!(value > 0)) throw new Error(`--${name} must be a number above 0`);
@@ -34,9 +32,8 @@ const settings = { ...numbers, binary: resolve(values.binary) };
 process.env["AYDER_BINARY"] = settings.binary;
 const { cluster, forward } = await import("./ratios/cluster.ts");
 const { p99, single } = await import("./ratios/single.ts");
-const { start } = await import("./ratios/start.ts");
 const { limit, threads } = await import("./ratios/threads.ts");
-const MEASURES: Record<string, Measure> = { single, limit, threads, forward, cluster, p99, start };
+const MEASURES: Record<string, Measure> = { single, limit, threads, forward, cluster, p99 };
 
 const chosen = (values.only?.split(",") ?? Object.keys(MEASURES)).map((name) => {
   const measure = MEASURES[name];

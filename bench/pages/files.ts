@@ -4,13 +4,20 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { bucket } from "./bucket.ts";
+import { KAFKA_PARTS } from "./kafka.ts";
 import { SHORT_PARTS } from "./parts.ts";
 import { headline, type Peers, peers, peersChart } from "./peers.ts";
 import { counted, NOT_MEASURED, type Part, type Results, savedResults } from "./summary.ts";
 
 const PAGES = ["README.md", "docs/concepts/performance.md"];
 const MARKED = /^(<!-- figures: (.*) -->\n)([\s\S]*?)^(<!-- end of figures -->)$/gm;
-const MEASURED: Readonly<Record<string, Part>> = { ...SHORT_PARTS, peers, bucket, headline };
+const MEASURED: Readonly<Record<string, Part>> = {
+  ...SHORT_PARTS,
+  ...KAFKA_PARTS,
+  peers,
+  bucket,
+  headline,
+};
 
 /** The text that each page and chart should have, by its path in the repository. */
 export function renderFiles(results: Results = savedResults): Map<string, string> {

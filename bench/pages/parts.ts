@@ -36,10 +36,16 @@ const published = partOf<Rows>("published", ({ settings, ...rows }) => [
   table(rows),
 ]);
 
-const ratios = partOf<Rows>("ratios", ({ settings, ...rows }) => [
-  `Both sides run by turns, in up to ${counted(settings["rounds"], "round")}. The ratio is the median of each round's ratio, so it can differ from the ratio of the figures.`,
-  table(rows),
-]);
+const ratios = partOf<Rows>("ratios", ({ settings, header, rows }) => {
+  // The comparison with other systems has the rates of a node, and the page shows each figure once.
+  const isRate = (row: readonly string[]): boolean => row[1]?.endsWith("records/s") === true;
+  const rates = rows.filter(isRate).map((row) => row.toSpliced(1, 2));
+  return [
+    `Both sides are interleaved, in up to ${counted(settings["rounds"], "round")}. The ratio is the median of each round's ratio, so it can differ from the ratio of the figures.`,
+    ...(rates.length > 0 ? [table({ header: ["records/s", "ratio"], rows: rates })] : []),
+    table({ header, rows: rows.filter((row) => !isRate(row)) }),
+  ];
+});
 
 const failover = partOf<Failover>("cluster-failover", ({ settings, nextWrite, ready }) => [
   `The leader of ${counted(settings["nodes"], "node")} is killed ${counted(settings["kills"], "time")} with \`SIGKILL\`, beside the writes of ${counted(settings["clients"], "client")}.`,
@@ -124,11 +130,6 @@ const workers: Part = (results) => {
   ]);
 };
 
-const kafka = partOf<Rows>("kafka", ({ settings, ...rows }) => [
-  `Processor time of the server for a record of 100 bytes. One node and Redis with \`appendfsync always\` take turns; the figures are medians of ${counted(settings["rounds"], "round")}.`,
-  table(rows),
-]);
-
 const compaction = partOf<Compaction>(
   "compaction",
   ({ settings, liveMiB, byItself, whenAsked, p99 }) => [
@@ -153,7 +154,6 @@ export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   "large-node": largeNode,
   client,
   workers,
-  kafka,
   compaction,
   import: importing,
 };

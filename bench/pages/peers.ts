@@ -92,7 +92,7 @@ export const peers: Part = partOf<Peers>("peers", (summary) => {
   const { settings, sections } = summary;
   const isBehind = (standingOf(summary, "single", REDIS)?.ratio ?? 0) > 1;
   return [
-    `All servers start at once and are measured by turns, in ${counted(settings["rounds"], "round")} of ${settings["seconds"]} s. The tables show the median, the lowest and the highest round, and the CPU time of all processes of a server. "To Ayder" is the median of each round's ratio to Ayder over HTTP/1.1, so it can differ from the ratio of the medians.`,
+    `All servers start at once and are interleaved, in ${counted(settings["rounds"], "round")} of ${settings["seconds"]} s. The tables show the median, the lowest and the highest round, and the CPU time of all processes of a server. "To Ayder" is the median of each round's ratio to Ayder over HTTP/1.1, so it can differ from the ratio of the medians.`,
     "![Durable writes a second of Ayder and others, one node, batches, three nodes](../../bench/results/peers.svg)",
     ...sections.flatMap(sectionOf),
     `"Nothing kept" is the upper limit for Ayder: a route on the same HTTP server that reads the body, returns a reply of the same size, and stores nothing.${isBehind ? " At single records, Redis is ahead of Ayder over HTTP/1.1." : ""}`,
@@ -111,19 +111,22 @@ export const headline: Part = (results) => {
       title,
       ours ? `${figure(ours.recordsPerSecond)} records/s` : "not measured",
       theirs ? `${other.split(",")[0]} ${figure(theirs.recordsPerSecond)}` : "",
+      ours && theirs && theirs.recordsPerSecond > ours.recordsPerSecond ? "yes" : "",
     ];
   };
   const rows = [
     row("batches, one node", "batch", REDIS),
+    row("single records over HTTP/1.1, one node", "single", REDIS),
     row("single records over HTTP/1.1, three nodes", "cluster", "etcd, gRPC"),
     [
       "next write after the leader is killed",
       `${figure(failover.nextWrite.median)} ms (median)`,
       "",
+      "",
     ],
   ];
   return [
-    `On ${counted(compared.cores, "shared core")} that also ran the load, with every write synced before its reply ([method and more](docs/concepts/performance.md)):`,
-    table({ header: ["", "Ayder", "for comparison"], rows }),
+    `Over HTTP, on ${counted(compared.cores, "shared core")} that also ran the load, with every write fsynced before its reply, at commit ${compared.commit}${failover.commit === compared.commit ? "" : `, and the failover at ${failover.commit}`} ([method and more](docs/concepts/performance.md#comparison-with-other-systems)):`,
+    table({ header: ["", "Ayder", "for comparison", "Ayder loses"], rows }),
   ].join("\n\n");
 };

@@ -37,14 +37,19 @@ export const partOf =
     return summary === undefined ? NOT_MEASURED : withCommands([summary], render(summary));
   };
 
-/** Joins paragraphs, below a block with the commands that have produced their figures. */
+/** Joins paragraphs, below a block with the commands and commits that have produced their figures. */
 export const withCommands = (
   summaries: readonly Summary[],
   paragraphs: readonly string[],
 ): string =>
-  [["```sh", ...summaries.map(({ command }) => command), "```"].join("\n"), ...paragraphs].join(
-    "\n\n",
-  );
+  [
+    [
+      "```sh",
+      ...summaries.map(({ command, commit }) => `${command}  # at commit ${commit}`),
+      "```",
+    ].join("\n"),
+    ...paragraphs,
+  ].join("\n\n");
 
 /** Formats a number with commas between thousands and exactly `digits` decimals. Throws if a summary lacks the figure. */
 export function figure(value: number | string | undefined, digits = 0): string {

@@ -10,7 +10,6 @@ export interface Settings {
   readonly rounds: number;
   /** Duration of one side's turn. */
   readonly seconds: number;
-  readonly keys: number;
 }
 
 export const HEADER = ["measure", "Ayder", "compared with", "ratio"] as const;
@@ -31,7 +30,6 @@ export const UNITS = {
   rate: (value: number): string => `${Math.round(value).toLocaleString("en-US")} records/s`,
   microseconds: (value: number): string => `${value.toFixed(1)} µs`,
   milliseconds: (value: number): string => `${milliseconds(value)} ms`,
-  seconds: (value: number): string => `${value.toFixed(2)} s`,
 };
 
 /** Runs each side once per round, and reverses the order after each round. @returns each side's figures by round. */

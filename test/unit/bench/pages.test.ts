@@ -20,15 +20,43 @@ test("the pages and the chart equal what `npm run bench -- --pages` writes", asy
 test("a part shows the command and the rows of its summary, and the text around it stays", () => {
   const summary = {
     command: "bun x.ts",
+    commit: "abc",
     settings: { rounds: 9 },
     header: ["a", "b"],
     rows: [["$& | y", "12345.60"]],
   };
   const page = renderPage(marked("ratios", "old"), (() => summary) as Results);
-  expect(page).toStartWith("before\n\n<!-- figures: ratios -->\n```sh\nbun x.ts\n```\n\n");
+  expect(page).toStartWith(
+    "before\n\n<!-- figures: ratios -->\n```sh\nbun x.ts  # at commit abc\n```\n\n",
+  );
   expect(page).toContain("9 rounds");
   expect(page).toEndWith(
     "| a | b |\n| --- | --- |\n| $& \\| y | 12,345.60 |\n<!-- end of figures -->\n\nafter\n",
+  );
+});
+
+test("the comparison with Kafka names who beats Ayder, and the README has each load's first figure", () => {
+  const row = (load: string, unit: string, ayder: number) => ({
+    load,
+    unit,
+    values: { ayder, kafka: 4000, "kafka-fsync": 2000 },
+  });
+  const rows = [
+    row("write", "records/s", 3000),
+    row("write", "p99 ms", 3000),
+    row("read", "records/s", 1000),
+    row("memory", "MiB", 1000),
+  ];
+  const results = (() => ({ settings: { rounds: 3 }, cores: 2, rows })) as Results;
+  const page = renderPage(marked("kafka", ""), results);
+  expect(page).toContain("loses 2 of 4 figures to Kafka, and 2 to Kafka with fsync");
+  expect(page).toContain("| p99 ms | 3,000 | 4,000 | 2,000 | 0.75 | 1.50 | Kafka with fsync |");
+  expect(renderPage(marked("kafka-headline", ""), results)).toContain(
+    [
+      "| write | records/s | 3,000 | 4,000 | 2,000 | Kafka |",
+      "| read | records/s | 1,000 | 4,000 | 2,000 | both |",
+      "| memory | MiB | 1,000 | 4,000 | 2,000 |  |",
+    ].join("\n"),
   );
 });
 
@@ -52,7 +80,7 @@ test("the built-in manual has the figures and no markers", () => {
 
 test("--only and --without choose benchmarks, and refuse an unknown name", () => {
   const names = choose(["kafka", "idle", "peers"], ["peers"]).map(({ name }) => name);
-  expect(names).toEqual(["idle", "kafka"]);
+  expect(names).toEqual(["kafka", "idle"]);
   expect(choose(undefined, ["peers"])).toHaveLength(choose().length - 1);
   expect(() => choose(undefined, ["peer"])).toThrow('No benchmark has the name "peer"');
 });

@@ -1,0 +1,105 @@
+// Starts the three brokers of the comparison, one node each, and reads what they use of the machine.
+
+import { readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { readProcessesCpu } from "../../src/load/mod.ts";
+import { jarsOf } from "../../test/support/java.ts";
+import { familyOf, megabytesOf } from "../load/own-node.ts";
+import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
+
+export const BROKERS = ["ayder", "kafka", "kafka-fsync"] as const;
+export type BrokerName = (typeof BROKERS)[number];
+
+const ROOT = join(import.meta.dir, "../..");
+const KAFKA_READY_MS_MAX = 120_000;
+/** The heap and collector that Kafka's start scripts choose. */
+const JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
+
+/** A running broker. Disposing of it removes its data. */
+export interface Broker extends AsyncDisposable {
+  readonly name: BrokerName;
+  readonly version: string;
+  readonly address: string;
+  readonly pid: number;
+  readonly data: string;
+}
+
+/** Returns the given binary, or else builds one, so that the commit in a summary is that of the binary. */
+export async function binaryOf(given: string | undefined): Promise<string> {
+  if (given !== undefined) return resolve(given);
+  await Bun.$`${process.execPath} build.ts`.cwd(ROOT).quiet();
+  return join(ROOT, `dist/ayder-linux-${process.arch}`);
+}
+
+/** @param profile A directory, to which the node writes a CPU profile of its main thread when it stops. */
+export async function startAyderBroker(binary: string, profile?: string): Promise<Broker> {
+  const directory = scratchDirectory("ayder");
+  const [port, address, data] = [freePort(), `127.0.0.1:${freePort()}`, join(directory, "data")];
+  const running = await startProcess({
+    command: [binary, "--port", `${port}`, "--data", data, "--kafka", address],
+    directory,
+    environment: {
+      RF_KAFKA_COMPRESSION: "producer",
+      ...(profile !== undefined && {
+        BUN_OPTIONS: `--cpu-prof --cpu-prof-md --cpu-prof-dir=${resolve(profile)}`,
+      }),
+    },
+    isReady: async () => (await fetch(`http://127.0.0.1:${port}/ready`)).ok,
+  });
+  const version = (await Bun.$`${binary} --version`.text()).trim();
+  return { ...running, name: "ayder", version, address, data };
+}
+
+/** Takes the jars from the directory `KAFKA_LIBS`, or else from Maven. */
+export async function startKafka(name: Exclude<BrokerName, "ayder">): Promise<Broker> {
+  const { KAFKA_LIBS } = process.env;
+  const jars = KAFKA_LIBS ? join(KAFKA_LIBS, "*") : await jarsOf("kafka");
+  const directory = scratchDirectory(name);
+  const [address, controller] = [`127.0.0.1:${freePort()}`, `127.0.0.1:${freePort()}`];
+  const [file, data] = [join(directory, "server.properties"), join(directory, "data")];
+  const settings = [
+    "process.roles=broker,controller",
+    "node.id=1",
+    `listeners=PLAINTEXT://${address},CONTROLLER://${controller}`,
+    "controller.listener.names=CONTROLLER",
+    `controller.quorum.voters=1@${controller}`,
+    `log.dirs=${data}`,
+    // Otherwise the controller would fence the broker after each pause.
+    "broker.session.timeout.ms=3600000",
+    // The broker's default for `flush.messages` of its topics.
+    ...(name === "kafka-fsync" ? ["log.flush.interval.messages=1"] : []),
+  ];
+  await Bun.write(file, settings.join("\n"));
+  const java = ["java", "-cp", jars];
+  const id = Buffer.from("ayder-benchmarks").toString("base64url");
+  await Bun.$`${java} kafka.tools.StorageTool format -t ${id} -c ${file}`.quiet();
+  const log = (): string => readFileSync(join(directory, "server.log.err"), "utf8");
+  const running = await startProcess({
+    command: [...java, ...JVM, "kafka.Kafka", file],
+    directory,
+    isReady: async () => log().includes("Kafka Server started"),
+    readyMsMax: KAFKA_READY_MS_MAX,
+  });
+  const version = `Kafka ${/Kafka version: (\S+)/.exec(log())?.[1]}`;
+  return { ...running, name, version, address, data };
+}
+
+/** Stops or continues all processes of a broker. */
+export function signal({ pid }: Broker, name: "SIGSTOP" | "SIGCONT"): void {
+  for (const member of familyOf(pid)) process.kill(member, name);
+}
+
+const total = ({ pid }: Broker, of: (pid: number) => number): number =>
+  familyOf(pid).reduce((sum, member) => sum + of(member), 0);
+
+/** The CPU time that a broker has used so far, and the bytes that it has written to the disk or its cache. */
+export function usageOf(broker: Broker): { cpuMicroseconds: number; writtenBytes: number } {
+  const { user, system } = readProcessesCpu(familyOf(broker.pid));
+  const written = (pid: number): number =>
+    Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]);
+  return { cpuMicroseconds: user + system, writtenBytes: total(broker, written) };
+}
+
+/** A broker's resident memory: the present one, or the peak. */
+export const mebibytesOf = (broker: Broker, field: "VmRSS" | "VmHWM"): number =>
+  (total(broker, (pid) => megabytesOf(pid, field)) * 1e6) / 2 ** 20;

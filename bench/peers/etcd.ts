@@ -5,13 +5,15 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Work } from "../../src/load/mod.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
-import type { Peer, RunningPeer } from "./peer.ts";
+import type { Peer, PeerSlice, PeerWork, RunningPeer } from "./peer.ts";
 import { httpSlice } from "./slices.ts";
 
 const PROGRAM = "etcd";
 const START_MS_MAX = 20_000;
 const POLL_MS = 50;
 const KEY = "bench";
+/** The most that etcd allows by default. */
+const TRANSACTION_PUTS = 128;
 
 /** A running etcd cluster. */
 export interface RunningEtcd extends RunningPeer {
@@ -20,12 +22,13 @@ export interface RunningEtcd extends RunningPeer {
   readonly pids: readonly number[];
 }
 
-/** etcd as a benchmarked system. The load writes to a single key, without batches. */
+/** etcd as a benchmarked system. Single records go to one key, and batches to 128. */
 export const etcd = {
   name: "etcd",
   durability: "written to the log and synced, on a majority",
   sizes: [1, 3],
-  missing: () => (Bun.which(PROGRAM) === null ? "apt-get install -y etcd-server" : undefined),
+  missing: () =>
+    Bun.which(PROGRAM) === null ? "build go.etcd.io/etcd/server/v3@v3.7.4 as etcd" : undefined,
   start,
 } as const satisfies Peer;
 
@@ -43,25 +46,48 @@ export const putWork = (valueBytes: number): Work => ({
   recordsPerReply: 1,
 });
 
-/**
- * An etcd put request for gRPC. `PutRequest` has the key in field 1 and the value in field 2. Both must be shorter than 128
- * bytes, because this encoder writes their lengths as one byte.
- */
-function grpcPutWork(valueBytes: number): Work {
-  const field = (number: number, text: string): Buffer =>
-    Buffer.concat([Buffer.of((number << 3) | 2, text.length), Buffer.from(text)]);
-  if (valueBytes > 127) throw new Error("Cannot put more than 127 bytes over gRPC");
-  const message = Buffer.concat([field(1, KEY), field(2, "x".repeat(valueBytes))]);
+/** A Protocol Buffers field with a length, which must be below 16,384. */
+function field(number: number, bytes: Buffer): Buffer {
+  const { length } = bytes;
+  const size = length < 128 ? [length] : [(length & 127) | 128, length >> 7];
+  return Buffer.concat([Buffer.of((number << 3) | 2, ...size), bytes]);
+}
+
+/** `PutRequest` has the key in field 1 and the value in field 2. */
+const putRequest = (key: string, valueBytes: number): Buffer =>
+  Buffer.concat([field(1, Buffer.from(key)), field(2, Buffer.alloc(valueBytes, "x"))]);
+
+function grpcWork(method: string, message: Buffer, recordsPerReply: number): Work {
+  const head = Buffer.alloc(5);
+  head.writeUInt32BE(message.length, 1);
   return {
-    name: "put",
+    name: method,
     request: {
       method: "POST",
-      path: "/etcdserverpb.KV/Put",
+      path: `/etcdserverpb.KV/${method}`,
       headers: { "content-type": "application/grpc", te: "trailers" },
-      body: Buffer.concat([Buffer.of(0, 0, 0, 0, message.length), message]),
+      body: Buffer.concat([head, message]),
     },
-    recordsPerReply: 1,
+    recordsPerReply,
   };
+}
+
+/** Splits each batch into transactions, so that as many records are in flight as for the other systems. */
+async function transactionSlice(
+  url: string,
+  pids: readonly number[],
+  batches: PeerWork,
+): Promise<PeerSlice> {
+  // `TxnRequest` has its operations in field 2, and each has its put in field 2. Their keys must differ.
+  const puts = Array.from({ length: TRANSACTION_PUTS }, (_, i) =>
+    field(2, field(2, putRequest(`${KEY}${i}`, batches.valueBytes))),
+  );
+  const work = grpcWork("Txn", Buffer.concat(puts), TRANSACTION_PUTS);
+  const perBatch = batches.records / TRANSACTION_PUTS;
+  const inFlight = Math.round(batches.inFlight * perBatch);
+  const slice = await httpSlice({ url, protocol: "http2", work }, pids, { ...batches, inFlight });
+  const microseconds = slice.server.microseconds * perBatch;
+  return { ...slice, server: { ...slice.server, microseconds } };
 }
 
 /** Starts an etcd cluster on free ports. @param count Number of nodes. */
@@ -107,7 +133,17 @@ async function start(count: number): Promise<RunningEtcd> {
         name: "etcd, gRPC",
         takesBatches: false,
         slice: (work) =>
-          httpSlice({ url, protocol: "http2", work: grpcPutWork(work.valueBytes) }, pids, work),
+          httpSlice(
+            { url, protocol: "http2", work: grpcWork("Put", putRequest(KEY, work.valueBytes), 1) },
+            pids,
+            work,
+          ),
+      },
+      {
+        name: `etcd, transactions of ${TRANSACTION_PUTS}`,
+        takesBatches: true,
+        isOnlyForBatches: true,
+        slice: (work) => transactionSlice(url, pids, work),
       },
       {
         name: "etcd, HTTP gateway",

@@ -5,16 +5,15 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 import { type Dialogue, type ReplyReader, Wire } from "./dialogue.ts";
-import type { Peer, PeerWork, RunningPeer } from "./peer.ts";
+import type { Peer, PeerWay, PeerWork, RunningPeer } from "./peer.ts";
 import { dialogueSlice } from "./slices.ts";
 
 const PROGRAM = "nats-server";
 const STREAM = "BENCH";
-const LINE_FEED = 10;
 const ATTEMPTS = 600;
 const ATTEMPT_MS = 100;
 const HELLO = Buffer.from(
-  'CONNECT {"verbose":false,"pedantic":false,"lang":"bench","version":"1","protocol":1}\r\nPING\r\n',
+  'CONNECT {"verbose":false,"pedantic":false,"lang":"bench","version":"1","protocol":1,"headers":true}\r\nPING\r\n',
 );
 
 /** NATS JetStream as a benchmarked system. The client waits for the acknowledgement of each message, or of a whole batch. */
@@ -26,13 +25,12 @@ export const nats: Peer = {
   start,
 };
 
-/** `sync_interval: always` needs NATS 2.10. Debian 12 has 2.9. Debian 13 has 2.10, which also runs on Debian 12. */
+/** Batch publishing needs NATS 2.14. */
 function missing(): string | undefined {
-  const howTo =
-    "apt-get install -y nats-server of Debian 13 or later: 2.10 is the first with sync_interval: always";
+  const howTo = "go install github.com/nats-io/nats-server/v2@v2.15.3";
   if (Bun.which(PROGRAM) === null) return howTo;
   const [, major, minor] = /v(\d+)\.(\d+)/.exec(version()) ?? [];
-  return Number(major) > 2 || Number(minor) >= 10 ? undefined : `${version()} is too old: ${howTo}`;
+  return Number(major) > 2 || Number(minor) >= 14 ? undefined : `${version()} is too old: ${howTo}`;
 }
 
 const version = (): string => Bun.spawnSync([PROGRAM, "--version"]).stdout.toString().trim();
@@ -87,9 +85,17 @@ async function start(count: number): Promise<RunningPeer> {
     ways: [
       {
         name: "NATS JetStream",
-        takesBatches: true,
-        slice: (work) => dialogueSlice(() => dialogue(leader.client, work), pids, work),
+        takesBatches: false,
+        slice: (work) => dialogueSlice(() => dialogue(leader.client, work, plain), pids, work),
       },
+      ...Object.entries({ atomic, fast }).map(
+        ([name, publish]): PeerWay => ({
+          name: `NATS JetStream, ${name} batches`,
+          takesBatches: true,
+          isOnlyForBatches: true,
+          slice: (work) => dialogueSlice(() => dialogue(leader.client, work, publish), pids, work),
+        }),
+      ),
     ],
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
@@ -108,6 +114,8 @@ async function createStream(nodes: readonly NatsNode[]): Promise<NatsNode> {
     storage: "file",
     retention: "limits",
     discard: "old",
+    allow_atomic: true,
+    allow_batched: true,
     num_replicas: nodes.length,
   });
   let said = "";
@@ -140,39 +148,61 @@ async function ask(node: NatsNode, subject: string, payload: string): Promise<st
   }
 }
 
-let inboxes = 0;
+/** Encodes the head of message `number`, from 1, of a batch. `id` names the connection and its batches. */
+type Publish = (id: string, number: number, work: PeerWork) => string;
 
-function dialogue(port: number, { records, valueBytes }: PeerWork): Dialogue {
-  const inbox = `_INBOX.b${inboxes++}`;
+const plain: Publish = (id, _, { valueBytes }) => `PUB bench _INBOX.${id}.r ${valueBytes}\r\n`;
+
+/** The last message commits the batch, and is the only one that gets a reply. */
+const atomic: Publish = (id, number, { records, valueBytes }) => {
+  const [commit, reply] =
+    number === records ? ["Nats-Batch-Commit: 1\r\n", `_INBOX.${id}.r `] : ["", ""];
+  const headers = `NATS/1.0\r\nNats-Batch-Id: ${id}\r\nNats-Batch-Sequence: ${number}\r\n${commit}\r\n`;
+  return `HPUB bench ${reply}${headers.length} ${headers.length + valueBytes}\r\n${headers}`;
+};
+
+/** The reply subject has the messages per acknowledgement, what a gap does, the number, and start (0), append (1) or commit (2). */
+const fast: Publish = (id, number, { records, valueBytes }) => {
+  const step = Number(number > 1) + Number(number === records);
+  return `PUB bench _INBOX.${id}.${records}.fail.${number}.${step}.$FI ${valueBytes}\r\n`;
+};
+
+let connections = 0;
+
+function dialogue(port: number, work: PeerWork, publish: Publish): Dialogue {
+  const id = `b${connections++}`;
+  const value = "x".repeat(work.valueBytes);
+  const messages = Array.from(
+    { length: work.records },
+    (_, i) => `${publish(id, i + 1, work)}${value}\r\n`,
+  );
   return {
     port,
     greet: async (wire) => {
       await greet(wire);
-      wire.send(Buffer.from(`SUB ${inbox} 1\r\nPING\r\n`));
+      wire.send(Buffer.from(`SUB _INBOX.${id}.> 1\r\nPING\r\n`));
       await wire.until((bytes) => bytes.includes("PONG\r\n"));
     },
-    request: Buffer.from(
-      `PUB bench ${inbox} ${valueBytes}\r\n${"x".repeat(valueBytes)}\r\n`.repeat(records),
-    ),
-    repliesPerRequest: records,
+    request: Buffer.from(messages.join("")),
+    repliesPerRequest: work.records,
     reader: new AckReader(),
   };
 }
 
-/**
- * Counts JetStream's publish acknowledgements. Each has a line with the subject and a line with JSON. The server sends nothing else during a
- * measurement.
- */
+/** Counts the messages that JetStream's acknowledgements cover. Each is a line of JSON, with a `count` if it ends a batch. */
 class AckReader implements ReplyReader {
   errors = 0;
-  #lines = 0;
+  #rest = "";
 
   feed(bytes: Uint8Array): number {
-    const before = this.#lines >> 1;
-    let at = bytes.indexOf(LINE_FEED);
-    for (; at >= 0; at = bytes.indexOf(LINE_FEED, at + 1)) this.#lines += 1;
-    if (Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes('"error"'))
-      this.errors += 1;
-    return (this.#lines >> 1) - before;
+    const lines = (this.#rest + Buffer.from(bytes).toString()).split("\n");
+    this.#rest = lines.pop() ?? "";
+    let messages = 0;
+    for (const line of lines) {
+      if (line.includes('"error"')) this.errors += 1;
+      else if (line.startsWith('{"stream"'))
+        messages += Number(/"count":\s*(\d+)/.exec(line)?.[1] ?? 1);
+    }
+    return messages;
   }
 }

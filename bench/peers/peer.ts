@@ -31,6 +31,8 @@ export interface PeerWay {
   readonly name: string;
   /** Whether one request of this protocol can contain several records. */
   readonly takesBatches: boolean;
+  /** Set if the protocol is only for batches. */
+  readonly isOnlyForBatches?: true;
   slice(work: PeerWork): Promise<PeerSlice>;
 }
 

@@ -111,7 +111,7 @@ async function measure(section: Section): Promise<MeasuredSection> {
   };
   const contenders = [...running.values()].flatMap(({ ways }) =>
     ways
-      .filter(({ takesBatches }) => section.records === 1 || takesBatches)
+      .filter((way) => (section.records === 1 ? !way.isOnlyForBatches : way.takesBatches))
       .map(({ name, slice }): Contender<PeerSlice> => ({ name, slice: () => slice(work) })),
   );
   // Discard the first measurement of each system: the JIT compiler is still warming up.

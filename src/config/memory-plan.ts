@@ -6,6 +6,7 @@ import type { ConfigNotice } from "./findings.ts";
 import {
   GROUPS_MAX,
   HOOK_REQUEST_BYTES,
+  KAFKA_BUFFER_BYTES,
   kafkaInputBytes,
   TAIL_BUFFER_BYTES,
   UNVERIFIED_REQUESTS_MAX,
@@ -81,7 +82,10 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
     schedules: withReserves(config, config.scheduleBytesMax),
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,
-    ...(config.kafka && { transactions: withReserves(config, TRANSACTION_BYTES) }),
+    ...(config.kafka && {
+      transactions: withReserves(config, TRANSACTION_BYTES),
+      kafka_buffers: KAFKA_BUFFER_BYTES,
+    }),
   },
 });
 

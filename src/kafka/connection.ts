@@ -9,6 +9,7 @@ import { ANSWERS_ITSELF } from "./api.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
 import { Input } from "./input.ts";
+import { Output } from "./output.ts";
 import { Pace } from "./pace.ts";
 import { PRODUCE } from "./produce.ts";
 import { decodeRequest, encodeReply } from "./protocol.ts";
@@ -38,7 +39,6 @@ export interface Owner extends Shared {
 
 /** The smallest frame is a password without a user. */
 const FRAME_BYTES_MIN = 2;
-const EMPTY_FRAME = Buffer.alloc(4);
 
 const reader = new WireReader();
 let writer = new WireWriter();
@@ -74,7 +74,7 @@ export class Connection implements Line {
   /** How far the next request has come on its way in. */
   #stage: "new" | "counted" | "admitted" = "new";
   readonly #pace = new Pace();
-  #unsent: { bytes: Uint8Array; readonly held: Held } | undefined;
+  #unsent: { readonly output: Output; readonly held: Held } | undefined;
   /** `leaving`: no more requests begin. `gone`: the client has closed, but its last requests are still carried out. */
   #state: "open" | "leaving" | "gone" | "closed" = "open";
   #isPaused = false;
@@ -173,7 +173,7 @@ export class Connection implements Line {
         if (!memory.reserve(this, account, bytes)) return this.#wait();
         this.#reserved = { account, bytes };
         this.#hasMoved = true;
-        input.collect();
+        input.collect(isProduce);
       }
       this.#stage = "admitted";
     }
@@ -215,7 +215,9 @@ export class Connection implements Line {
       if (!session.logIn(reader.bytes(size)))
         throw new Dismissed("unauthenticated", WRONG_PASSWORD);
       this.#sitDown();
-      this.#send(EMPTY_FRAME);
+      writer = new WireWriter();
+      writer.int32(0);
+      this.#send();
       return;
     }
     const decoded = decodeRequest(reader, isProduce ? this.#clientId : undefined);
@@ -266,6 +268,7 @@ export class Connection implements Line {
     exchange.batches = Math.max(1, batches);
     this.#batches += exchange.batches;
     this.#running = undefined;
+    this.#input.reuse();
     this.#release();
     this.pump();
   }
@@ -282,7 +285,8 @@ export class Connection implements Line {
   flush(): void {
     if (this.#state === "closed" || this.#unsent !== undefined) return;
     let count = 0;
-    writer.length = 0;
+    // An encoder that has thrown may have left a part of another connection's reply.
+    if (writer.length > 0) writer = new WireWriter();
     for (const exchange of this.#exchanges) {
       const { dialect, correlationId, reply } = exchange;
       if (reply === undefined) break;
@@ -295,33 +299,32 @@ export class Connection implements Line {
       count += 1;
     }
     this.#exchanges.splice(0, count);
-    if (writer.length > 0) this.#send(writer.written());
+    if (writer.length > 0) this.#send();
     if (writer.bytes.length > tuning.KEPT_REPLY_BYTES) writer = new WireWriter();
     this.pump();
   }
 
-  #send(bytes: Uint8Array): void {
+  /** Sends what the writer has. */
+  #send(): void {
+    const output = new Output(writer);
     if (this.#state === "gone") return;
     this.#hasMoved = true;
-    const sent = Math.max(0, this.#socket.write(bytes));
-    if (sent === bytes.length || (this.#state !== "open" && this.#state !== "leaving")) return;
-    const held = this.shared.serving.replyMemory.hold(this.scope, bytes.length - sent, () =>
+    output.send(this.#socket);
+    if (output.isSent || (this.#state !== "open" && this.#state !== "leaving")) return;
+    const held = this.shared.serving.replyMemory.hold(this.scope, output.bytes, () =>
       this.close(new Dismissed("too_slow", "The client does not read, and others need the memory")),
     );
-    this.#unsent = { bytes: new Uint8Array(bytes.subarray(sent)), held };
+    this.#unsent = { output, held };
   }
 
   /** The socket takes bytes again. */
   drain(): void {
     const unsent = this.#unsent;
-    if (unsent === undefined) return;
-    const sent = this.#socket.write(unsent.bytes);
-    if (sent <= 0) return;
+    if (unsent === undefined || !unsent.output.send(this.#socket)) return;
     this.#hasMoved = true;
-    unsent.bytes = unsent.bytes.subarray(sent);
     // The memory is free only when all of it is sent.
     unsent.held.taken(0);
-    if (unsent.bytes.length > 0) return;
+    if (!unsent.output.isSent) return;
     this.#dropUnsent();
     this.flush();
   }

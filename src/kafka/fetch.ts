@@ -6,6 +6,7 @@ import { ColdPartitions, type Held, type HeldTopic, Overtaken } from "../serving
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
 import { compressBatches } from "./batches/compress.ts";
+import { buffers } from "./buffers.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, NO_EPOCH, stampEpoch } from "./epochs.ts";
@@ -15,12 +16,12 @@ import { scanRecords } from "./scan.ts";
 import { Pace } from "./steps.ts";
 import * as tuning from "./tuning.ts";
 import {
-  bytes,
   type Given,
   int8,
   int16,
   int32,
   int64,
+  lentBytes,
   list,
   listOf,
   nullable,
@@ -66,7 +67,7 @@ const PARTITION = struct({
   startOffset: since(5, withDefault(-1, int64)),
   aborted: nullable(listOf({ producerId: int64, firstOffset: int64 })),
   preferredReplica: since(11, withDefault(-1, int32)),
-  records: withDefault(new Uint8Array(0), nullable(bytes)),
+  records: withDefault(new Uint8Array(0), nullable(lentBytes)),
 });
 
 /** What a Fetch keeps of its request. */
@@ -232,6 +233,7 @@ class Page {
   async #compress(plain: Uint8Array, capacity: number): Promise<Uint8Array> {
     this.#held.add(plain.length);
     const records = await compressBatches(plain);
+    buffers.giveBack(plain);
     const { compression } = this.#call.stats;
     compression.inputBytes += plain.length;
     compression.outputBytes += records.length;

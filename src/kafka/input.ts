@@ -1,5 +1,6 @@
 // Cuts the bytes of a connection into frames: a length of 32 bits, then a request.
 
+import { buffers } from "./buffers.ts";
 import { int32At, type WireReader } from "./wire/reader.ts";
 
 const NO_BYTES = Buffer.alloc(0);
@@ -12,6 +13,8 @@ export class Input {
   /** A frame that arrives in pieces, once memory is reserved for it. */
   #large: Buffer | undefined;
   #filled = 0;
+  /** The large frame that was taken last. */
+  #taken: Buffer | undefined;
 
   /** Bytes that are held besides a frame with reserved memory. */
   get parkedBytes(): number {
@@ -48,10 +51,11 @@ export class Input {
     this.#at = 0;
   }
 
-  /** Gives the next frame, of which `nextKey` has arrived, a buffer of its own unless it is whole. */
-  collect(): void {
+  /** Gives the next frame, of which `nextKey` has arrived, a buffer of its own unless it is whole. @param isReused See `reuse`. */
+  collect(isReused: boolean): void {
     if (this.isWhole) return;
-    this.#large = Buffer.allocUnsafe(this.nextSize ?? 0);
+    const size = this.nextSize ?? 0;
+    this.#large = isReused ? buffers.take(size).subarray(0, size) : Buffer.allocUnsafe(size);
     this.#filled = this.#bytes.copy(this.#large, 0, this.#at + LENGTH_BYTES);
     this.#at = this.#bytes.length;
   }
@@ -61,12 +65,19 @@ export class Input {
     const large = this.#large;
     const size = this.nextSize ?? 0;
     this.#large = undefined;
+    this.#taken = large !== undefined && buffers.has(large) ? large : undefined;
     if (large !== undefined) reader.reset(large);
     else {
       this.#at += LENGTH_BYTES + size;
       reader.reset(this.#bytes, this.#at - size, this.#at);
     }
     return size;
+  }
+
+  /** Nothing refers to the last frame any more, so its buffer may serve another. */
+  reuse(): void {
+    if (this.#taken !== undefined) buffers.giveBack(this.#taken);
+    this.#taken = undefined;
   }
 
   /** Lets go of used bytes, which a small rest would keep in memory. */

@@ -9,6 +9,7 @@ import { FEATURE } from "../model/features.ts";
 import type { RelayedRequest } from "../model/relayed.ts";
 import { Budget, type NodeListener, type ServingParts } from "../serving/mod.ts";
 import { serveRelayed } from "./admin/at-leader.ts";
+import { buffers } from "./buffers.ts";
 import { Connection, type Owner } from "./connection.ts";
 import { RequestMemory } from "./request-memory.ts";
 import { Seats } from "./seats.ts";
@@ -145,6 +146,7 @@ export class KafkaListener implements NodeListener, Owner {
     if (nowMs - this.#lookedMs < tuning.LOOK_MS) return;
     this.#lookedMs = nowMs;
     this.writes.expire(nowMs);
+    buffers.shrink();
     for (const connection of this.#connections) connection.look(nowMs);
   }
 

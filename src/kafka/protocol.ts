@@ -127,10 +127,10 @@ export function encodeReply(
   correlationId: number,
   reply: unknown,
 ): void {
-  const start = writer.reserve(4);
+  const [start, lentBefore] = [writer.reserve(4), writer.lentBytes];
   writer.int32(correlationId);
   // A client reads the reply to ApiVersions before it knows the version, so its header never has tags.
   if (dialect.isFlexible && dialect.api !== API_VERSIONS) writer.int8(0);
   dialect.encode(writer, reply);
-  putInt32(writer.bytes, start, writer.length - start - 4);
+  putInt32(writer.bytes, start, writer.length - start - 4 + writer.lentBytes - lentBefore);
 }

@@ -1,5 +1,7 @@
 // What the Kafka listener counts, for the metrics.
 
+import { buffers } from "./buffers.ts";
+
 /** Why the node closes a connection. */
 export type CloseReason =
   | "malformed"
@@ -29,6 +31,8 @@ export class KafkaStats {
   keptBytes = (): number => 0;
   /** Bytes of the batches of replies that should be compressed, before and after. */
   readonly compression = { inputBytes: 0, outputBytes: 0 };
+  /** Bytes of the idle buffers for requests and replies. */
+  readonly idleBytes = (): number => buffers.bytes;
   readonly requests = new Map<string, number>();
   readonly closed = new Map<CloseReason, number>();
   /** Batches that were not stored, by Kafka's error number. */

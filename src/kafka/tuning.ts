@@ -37,6 +37,8 @@ export const LAST_REQUESTS_MS = 2000;
 export const LOOK_MS = 250;
 /** The buffer in which replies are encoded is kept up to this size. */
 export const KEPT_REPLY_BYTES = 4_194_304;
+/** Buffers from this size on are reused, and sent without a copy. */
+export const POOLED_BYTES_MIN = 32_768;
 /** Minimum milliseconds between two log lines about connections that were closed for the same reason. */
 export const SAY_INTERVAL_MS = 10_000;
 /** Up to this many waiting connections try again after every reply. More do so only at the node's ticks. */

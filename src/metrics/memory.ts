@@ -11,7 +11,7 @@ import { gauge, gauges, type Sample } from "./series.ts";
 interface MemorySources {
   readonly memoryPlan: MemoryPlan;
   readonly http: Pick<HttpServer, "probe">;
-  readonly kafka?: Pick<KafkaStats, "parkedBytes" | "keptBytes"> | undefined;
+  readonly kafka?: Pick<KafkaStats, "parkedBytes" | "keptBytes" | "idleBytes"> | undefined;
   readonly bucket?: BucketSources | undefined;
   readonly node: () => Pick<NodeProbe, "memory">;
 }
@@ -37,6 +37,7 @@ export const memoryMetrics = ({
       requests: inflightBytes,
       bucket: cacheBytes + roundBytes + backupBytes,
       kafka_input: kafka?.parkedBytes ?? 0,
+      kafka_buffers: kafka?.idleBytes() ?? 0,
       kafka_waiting: kafka?.keptBytes() ?? 0,
     };
     // Owners also count pages that they have not touched yet, so their sum can exceed the memory of the process.

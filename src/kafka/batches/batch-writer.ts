@@ -7,6 +7,7 @@ import {
   type RecordCursor,
   varintSize,
 } from "../../model/record.ts";
+import { buffers } from "../buffers.ts";
 import { putInt64, WireWriter } from "../wire/writer.ts";
 import { memoryOf } from "./batch-reader.ts";
 import { crc32c } from "./crc32c.ts";
@@ -55,7 +56,7 @@ export class BatchWriter {
   constructor(isAppendTime: boolean, capacity: number, codecs: readonly number[] = []) {
     this.#codecs = codecs;
     this.#isAppendTime = isAppendTime;
-    this.#writer = new WireWriter(capacity);
+    this.#writer = new WireWriter(buffers.take(capacity));
     this.#output = memoryOf(this.#writer.bytes);
     this.#input = this.#output;
   }
@@ -127,7 +128,7 @@ export class BatchWriter {
     this.#lastOffset = Math.min(to - 1, first + OFFSET_DELTA_MAX);
   }
 
-  /** Ends the open batch, and returns all batches. */
+  /** Ends the open batch, and returns all batches. Their buffer may be given back to `buffers`. */
   finish(): Uint8Array {
     this.#end();
     return this.#writer.written();

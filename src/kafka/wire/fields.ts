@@ -152,6 +152,11 @@ export const string = sized<string>("", 16, () => ({
 }));
 /** Bytes. The decoded value is a view of the request: copy it to keep it. */
 export const bytes = sized<Uint8Array>(NO_BYTES, 32, () => RAW);
+/** The records of a reply to Fetch. */
+export const lentBytes = sized<Uint8Array>(NO_BYTES, 32, () => ({
+  ...RAW,
+  write: (writer, value) => writer.lend(value),
+}));
 /** A text that is kept as its bytes, because it must come back unchanged. */
 export const stringBytes = sized<Uint8Array>(NO_BYTES, 16, () => RAW);
 
@@ -269,7 +274,7 @@ export function withTags<T, M extends Members>(
       writer.length -= 1;
       writer.varint(given.length);
       for (const { name, tag, put } of given) {
-        const content = new WireWriter(64);
+        const content = new WireWriter();
         put(content, value[name]);
         writer.varint(tag);
         writer.varint(content.length);

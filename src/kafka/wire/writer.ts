@@ -1,5 +1,7 @@
 // Writes the numbers, texts and bytes of Kafka's protocol into a buffer that grows.
 
+import { buffers } from "../buffers.ts";
+
 const TWO_32 = 2 ** 32;
 /** Up to this many characters, a loop is faster than a native call. */
 export const SHORT_TEXT_MAX = 48;
@@ -15,9 +17,37 @@ export function textBytes(text: string): number {
 export class WireWriter {
   bytes: Buffer;
   length = 0;
+  /** Bytes of the pieces that `lend` has left in their own buffers. `length` does not count them. */
+  lentBytes = 0;
+  #lent: { readonly at: number; readonly piece: Uint8Array }[] = [];
 
-  constructor(capacity = 1024) {
-    this.bytes = Buffer.allocUnsafe(capacity);
+  constructor(bytes: Buffer = Buffer.allocUnsafe(1024)) {
+    this.bytes = bytes;
+  }
+
+  /** Like `raw`, but takes over a buffer of `buffers`, and leaves a large piece in it. Only `pieces` has that piece then. */
+  lend(piece: Uint8Array): void {
+    if (buffers.has(piece)) {
+      this.#lent.push({ at: this.length, piece });
+      this.lentBytes += piece.length;
+    } else {
+      this.raw(piece);
+      buffers.giveBack(piece);
+    }
+  }
+
+  /** Returns all that was written or lent, in order, and empties the writer. */
+  pieces(): Uint8Array[] {
+    const pieces: Uint8Array[] = [];
+    let from = 0;
+    for (const { at, piece } of this.#lent.splice(0)) {
+      pieces.push(this.bytes.subarray(from, at), piece);
+      from = at;
+    }
+    if (from < this.length) pieces.push(this.bytes.subarray(from, this.length));
+    this.length = 0;
+    this.lentBytes = 0;
+    return pieces;
   }
 
   /** The bytes written so far, without a copy. */

@@ -1,0 +1,59 @@
+// Replies that share reused buffers reach slow sockets unchanged.
+
+import { expect, test } from "bun:test";
+import { limits } from "../../../src/config/mod.ts";
+import { buffers } from "../../../src/kafka/buffers.ts";
+import { Output } from "../../../src/kafka/output.ts";
+import { WireWriter } from "../../../src/kafka/wire/writer.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+
+test("each socket gets the bytes of its own reply, while others reuse the writer and the buffers", () => {
+  const [random, writer] = [new Prng(1), new WireWriter()];
+  const seen = new Set<ArrayBufferLike>();
+  const begin = () => {
+    const expected = new Bun.CryptoHasher("md5");
+    for (let parts = random.below(4); parts >= 0; parts--) {
+      const buffer = buffers.take(random.below(100_000)).fill(random.below(256));
+      const [head, records] = [
+        random.below(256),
+        buffer.subarray(0, random.below(buffer.length + 1)),
+      ];
+      if (buffer.length > 40_000) seen.add(buffer.buffer);
+      expected.update(Uint8Array.of(head)).update(records);
+      writer.int8(head);
+      writer.lend(records);
+    }
+    const got = new Bun.CryptoHasher("md5");
+    const write = (bytes: Uint8Array): number => {
+      const count = Math.min(bytes.length, random.below(3) * random.below(60_000));
+      got.update(bytes.subarray(0, count));
+      return count;
+    };
+    const output = new Output(writer);
+    output.send({ write });
+    return { output, write, expected, got };
+  };
+  const replies = Array.from({ length: 5 }, begin);
+
+  for (let sent = 0; sent < 1000; ) {
+    const at = random.below(replies.length);
+    const { output, write, expected, got } = replies[at] as (typeof replies)[number];
+    output.send({ write });
+    if (!output.isSent) continue;
+    expect(got.digest("hex")).toBe(expected.digest("hex"));
+    replies[at] = begin();
+    sent += 1;
+  }
+
+  expect(seen.size).toBeLessThan(500);
+});
+
+test("idle buffers have a limit, and go when none is needed", () => {
+  for (const buffer of Array.from({ length: 40 }, () => buffers.take(1 << 20)))
+    buffers.giveBack(buffer);
+  expect(buffers.bytes).toBe(limits.KAFKA_BUFFER_BYTES);
+
+  buffers.shrink();
+  buffers.shrink();
+  expect(buffers.bytes).toBe(0);
+});

@@ -5,7 +5,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 import { type Dialogue, type ReplyReader, Wire } from "./dialogue.ts";
-import type { Peer, PeerWay, PeerWork, RunningPeer } from "./peer.ts";
+import type { Peer, PeerWork, RunningPeer } from "./peer.ts";
 import { dialogueSlice } from "./slices.ts";
 
 const PROGRAM = "nats-server";
@@ -25,12 +25,12 @@ export const nats: Peer = {
   start,
 };
 
-/** Batch publishing needs NATS 2.14. */
+/** Batch publishing needs NATS 2.12. */
 function missing(): string | undefined {
   const howTo = "go install github.com/nats-io/nats-server/v2@v2.15.3";
   if (Bun.which(PROGRAM) === null) return howTo;
   const [, major, minor] = /v(\d+)\.(\d+)/.exec(version()) ?? [];
-  return Number(major) > 2 || Number(minor) >= 14 ? undefined : `${version()} is too old: ${howTo}`;
+  return Number(major) > 2 || Number(minor) >= 12 ? undefined : `${version()} is too old: ${howTo}`;
 }
 
 const version = (): string => Bun.spawnSync([PROGRAM, "--version"]).stdout.toString().trim();
@@ -88,14 +88,13 @@ async function start(count: number): Promise<RunningPeer> {
         takesBatches: false,
         slice: (work) => dialogueSlice(() => dialogue(leader.client, work, plain), pids, work),
       },
-      ...Object.entries({ atomic, fast }).map(
-        ([name, publish]): PeerWay => ({
-          name: `NATS JetStream, ${name} batches`,
-          takesBatches: true,
-          isOnlyForBatches: true,
-          slice: (work) => dialogueSlice(() => dialogue(leader.client, work, publish), pids, work),
-        }),
-      ),
+      {
+        // The other kind, fast batches, is synced message by message.
+        name: "NATS JetStream, atomic batches",
+        takesBatches: true,
+        isOnlyForBatches: true,
+        slice: (work) => dialogueSlice(() => dialogue(leader.client, work, atomic), pids, work),
+      },
     ],
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
@@ -115,7 +114,6 @@ async function createStream(nodes: readonly NatsNode[]): Promise<NatsNode> {
     retention: "limits",
     discard: "old",
     allow_atomic: true,
-    allow_batched: true,
     num_replicas: nodes.length,
   });
   let said = "";
@@ -151,20 +149,14 @@ async function ask(node: NatsNode, subject: string, payload: string): Promise<st
 /** Encodes the head of message `number`, from 1, of a batch. `id` names the connection and its batches. */
 type Publish = (id: string, number: number, work: PeerWork) => string;
 
-const plain: Publish = (id, _, { valueBytes }) => `PUB bench _INBOX.${id}.r ${valueBytes}\r\n`;
+const plain: Publish = (id, _, { valueBytes }) => `PUB bench _INBOX.${id} ${valueBytes}\r\n`;
 
 /** The last message commits the batch, and is the only one that gets a reply. */
 const atomic: Publish = (id, number, { records, valueBytes }) => {
   const [commit, reply] =
-    number === records ? ["Nats-Batch-Commit: 1\r\n", `_INBOX.${id}.r `] : ["", ""];
+    number === records ? ["Nats-Batch-Commit: 1\r\n", `_INBOX.${id} `] : ["", ""];
   const headers = `NATS/1.0\r\nNats-Batch-Id: ${id}\r\nNats-Batch-Sequence: ${number}\r\n${commit}\r\n`;
   return `HPUB bench ${reply}${headers.length} ${headers.length + valueBytes}\r\n${headers}`;
-};
-
-/** The reply subject has the messages per acknowledgement, what a gap does, the number, and start (0), append (1) or commit (2). */
-const fast: Publish = (id, number, { records, valueBytes }) => {
-  const step = Number(number > 1) + Number(number === records);
-  return `PUB bench _INBOX.${id}.${records}.fail.${number}.${step}.$FI ${valueBytes}\r\n`;
 };
 
 let connections = 0;
@@ -180,7 +172,7 @@ function dialogue(port: number, work: PeerWork, publish: Publish): Dialogue {
     port,
     greet: async (wire) => {
       await greet(wire);
-      wire.send(Buffer.from(`SUB _INBOX.${id}.> 1\r\nPING\r\n`));
+      wire.send(Buffer.from(`SUB _INBOX.${id} 1\r\nPING\r\n`));
       await wire.until((bytes) => bytes.includes("PONG\r\n"));
     },
     request: Buffer.from(messages.join("")),

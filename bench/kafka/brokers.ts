@@ -24,19 +24,28 @@ export interface Broker extends AsyncDisposable {
   readonly data: string;
 }
 
-/** Returns the given binary, or else builds one, so that the commit in a summary is that of the binary. */
-export async function binaryOf(given: string | undefined): Promise<string> {
-  if (given !== undefined) return resolve(given);
+/** The command of the node. Without a given binary it builds one, so that the commit in a summary is that of the binary. */
+async function programOf({ binary, profile }: AyderOptions): Promise<string[]> {
+  if (binary !== undefined) return [resolve(binary)];
+  // The names in a binary are minified.
+  if (profile !== undefined) return [process.execPath, join(ROOT, "src/main.ts")];
   await Bun.$`${process.execPath} build.ts`.cwd(ROOT).quiet();
-  return join(ROOT, `dist/ayder-linux-${process.arch}`);
+  return [join(ROOT, `dist/ayder-linux-${process.arch}`)];
 }
 
-/** @param profile A directory, to which the node writes a CPU profile of its main thread when it stops. */
-export async function startAyderBroker(binary: string, profile?: string): Promise<Broker> {
+interface AyderOptions {
+  readonly binary?: string;
+  /** A directory, to which the node writes a CPU profile of its main thread when it stops. */
+  readonly profile?: string;
+}
+
+export async function startAyderBroker(options: AyderOptions): Promise<Broker> {
+  const { profile } = options;
+  const program = await programOf(options);
   const directory = scratchDirectory("ayder");
   const [port, address, data] = [freePort(), `127.0.0.1:${freePort()}`, join(directory, "data")];
   const running = await startProcess({
-    command: [binary, "--port", `${port}`, "--data", data, "--kafka", address],
+    command: [...program, "--port", `${port}`, "--data", data, "--kafka", address],
     directory,
     environment: {
       RF_KAFKA_COMPRESSION: "producer",
@@ -46,7 +55,7 @@ export async function startAyderBroker(binary: string, profile?: string): Promis
     },
     isReady: async () => (await fetch(`http://127.0.0.1:${port}/ready`)).ok,
   });
-  const version = (await Bun.$`${binary} --version`.text()).trim();
+  const version = (await Bun.$`${program} --version`.text()).trim();
   return { ...running, name: "ayder", version, address, data };
 }
 

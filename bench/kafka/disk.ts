@@ -6,7 +6,7 @@
 import { parseArgs } from "node:util";
 import { circumstances, keepResult } from "../load/report.ts";
 import { benchDirectory } from "../load/servers.ts";
-import { type Broker, binaryOf, startAyderBroker, startKafka } from "./brokers.ts";
+import { type Broker, startAyderBroker, startKafka } from "./brokers.ts";
 import { buildClient, connectClient } from "./client.ts";
 
 const { values } = parseArgs({
@@ -39,7 +39,7 @@ async function keptBy(started: Broker, waitSeconds: number): Promise<number> {
 
 const around = await circumstances(benchDirectory);
 await buildClient();
-const ayder = await keptBy(await startAyderBroker(await binaryOf(values.binary)), Number(wait));
+const ayder = await keptBy(await startAyderBroker(values), Number(wait));
 const kafka = values["ayder-only"] ? undefined : await keptBy(await startKafka("kafka"), 0);
 if (Object.keys(unsaved).length === 0) {
   const result = { ...around, settings: { mb, wait }, ayder, kafka };

@@ -4,7 +4,7 @@
 //        [--only write-100,read-100,write-1k,read-1k,write-zstd,read-zstd,singles,latency] [--ayder-only]
 //        [--binary FILE] [--scale 1] [--profile DIR]
 // An option of the last two lines implies --no-save. Without --binary it builds one. --scale multiplies records and seconds.
-// --profile makes the node write a CPU profile of the whole run to DIR.
+// --profile makes the node write a CPU profile of the whole run to DIR; without --binary it then runs the sources.
 
 import { parseArgs } from "node:util";
 import { circumstances, keepResult, median, printTable } from "../load/report.ts";
@@ -12,7 +12,6 @@ import { benchDirectory } from "../load/servers.ts";
 import { type KafkaRow, kafkaRows } from "../pages/kafka.ts";
 import {
   type Broker,
-  binaryOf,
   mebibytesOf,
   signal,
   startAyderBroker,
@@ -109,10 +108,10 @@ async function compare(brokers: readonly Broker[]): Promise<KafkaRow[]> {
 }
 
 const around = await circumstances(benchDirectory);
-const [binary, client] = [await binaryOf(values.binary), await buildClient()];
+const client = await buildClient();
 await using stack = new AsyncDisposableStack();
 const brokers = await Promise.all([
-  startAyderBroker(binary, values.profile),
+  startAyderBroker(values),
   ...(values["ayder-only"] ? [] : [startKafka("kafka"), startKafka("kafka-fsync")]),
 ]);
 for (const broker of brokers) {

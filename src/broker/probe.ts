@@ -104,7 +104,7 @@ export class NodeProbe {
 
   /** The node's memory usage in bytes, by component. */
   memory() {
-    const { kv, state, log } = this.#broker.replica;
+    const { disk, kv, state, log } = this.#broker.replica;
     return {
       keys: kv.memoryBytes - kv.tombstoneBytes,
       tombstones: kv.tombstoneBytes,
@@ -117,7 +117,7 @@ export class NodeProbe {
       hooks: this.#broker.hooks.usage.bytes,
       topic_settings: state.keyed.memoryBytes,
       tail_buffer: log.tail.bytes,
-      read_buffers: log.reader.buffers.bytes,
+      read_buffers: log.reader.buffers.bytes + disk.memoryBytes,
       key_map: log.keys.mapBytes,
       rocket: this.#broker.rocket.counts.bytes,
     };
@@ -183,6 +183,7 @@ export class NodeProbe {
     return {
       ...counts,
       disk: this.#diskKind,
+      decompressedBlocks: this.#broker.replica.disk.decompressedBlocks,
       /** Bytes that readers of records have requested from the disk. */
       readBytes: log.reader.files.diskBytes,
       /** Number of log files in which damage was found, and that are not repaired yet. */

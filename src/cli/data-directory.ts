@@ -3,20 +3,20 @@
 import { statSync } from "node:fs";
 import { attempt, NodeFiles } from "../io/mod.ts";
 import { FatalError } from "../lib/fatal.ts";
-import { isOfNode } from "../log/mod.ts";
+import { type Files, isOfNode, PlainFiles } from "../log/mod.ts";
 
 /**
  * The files of a node's data directory. Throws `FatalError` or `FileError` if the path is none.
  * @param act The command's verb for the error message, such as `inspect`.
  */
-export function dataDirectory(path: string, act: string): NodeFiles {
+export function dataDirectory(path: string, act: string): Files {
   const refusal = (why: string): FatalError =>
     new FatalError("data_unusable", `Cannot ${act} ${path}: ${why}`);
   if (attempt(`list ${path}`, () => statSync(path)).isFile())
     throw refusal(
       "it is a file, not a data directory (ENOTDIR). If it is a backup, ayder verify checks it, and ayder restore makes a directory of it",
     );
-  const files = new NodeFiles(path);
+  const files = PlainFiles.of(new NodeFiles(path));
   if (!isOfNode(files)) throw refusal("it is not the data directory of a node");
   return files;
 }

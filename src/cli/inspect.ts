@@ -1,12 +1,12 @@
 // `ayder inspect <dir>`: shows the content of a data directory and changes nothing. It also works when a node refuses to
 // start.
 
-import type { NodeFiles } from "../io/mod.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import {
   type ArchiveReport,
   type DirectoryReport,
   FileError,
+  type Files,
   inspectLog,
   type SegmentReport,
   type TopicReport,
@@ -72,13 +72,14 @@ export async function inspect(
     if (report.topics.length > 0)
       for (const line of tableOf(TOPIC_HEAD, report.topics.map(topicRow), style)) print(line);
     for (const line of packedLines(report.packed)) print(line);
+    if (report.compressed.length > 0) print(compressedLine(report));
     print(`the log begins after index ${report.compactedIndex}`);
     print(`reclaimable: ${report.deadBytes} of ${report.liveBytes + report.deadBytes} bytes`);
   }
   return report.isDamaged ? EXIT_CODES.log_corrupt : EXIT_CODES.ok;
 }
 
-async function lookAt(files: NodeFiles): Promise<DirectoryReport> {
+async function lookAt(files: Files): Promise<DirectoryReport> {
   for (let look = 1; ; look++) {
     try {
       const report = inspectLog(files);
@@ -90,6 +91,12 @@ async function lookAt(files: NodeFiles): Promise<DirectoryReport> {
     }
     await Bun.sleep(LOOK_PAUSE_MS);
   }
+}
+
+function compressedLine({ compressed }: DirectoryReport): string {
+  const sumOf = (size: "plainBytes" | "diskBytes"): number =>
+    compressed.reduce((sum, file) => sum + file[size], 0);
+  return `compressed: ${compressed.length} files, from ${sumOf("plainBytes")} to ${sumOf("diskBytes")} bytes`;
 }
 
 const archiveRow = (archive: ArchiveReport): readonly Cell[] => [

@@ -48,6 +48,8 @@ export interface Config {
   readonly segmentsKept: number;
   /** Bytes of the log that stay for a reader of entries that is behind. */
   readonly holdBytesMax: number;
+  readonly compressesFiles: boolean;
+  readonly compressAfterMs: number;
   readonly disk: "auto" | "uring" | "worker";
   readonly writeTimeoutMs: number;
   /** Number of HTTP threads besides the main thread, which owns the log; 0: the main thread serves HTTP itself. */
@@ -176,6 +178,8 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     segmentBytes: settings.RF_SEGMENT_BYTES,
     segmentsKept: settings.RF_SEGMENTS_KEPT,
     holdBytesMax: settings.RF_HOLD_BYTES,
+    compressesFiles: settings.RF_COMPRESS_FILES,
+    compressAfterMs: settings.RF_COMPRESS_AFTER_MS,
     disk: settings.RF_DISK,
     writeTimeoutMs: settings.RF_WRITE_TIMEOUT_MS,
     httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),

@@ -141,6 +141,16 @@ export const ConfigSchema = v.object({
     1024 * 1024 * MIB,
     "How many bytes of the log stay for a follower, a re-sync, the backup to a bucket or a watch that has not read them yet. A member of the cluster may hold more, as long as that is less than the rest of the log. 0 turns holds off.",
   ),
+  RF_COMPRESS_FILES: onOff(
+    true,
+    "Whether the node compresses full log segments and archives in the background. Files that are already compressed stay so, and stay readable.",
+  ),
+  RF_COMPRESS_AFTER_MS: duration(
+    30_000,
+    0,
+    30 * 24 * 3_600_000,
+    "How many milliseconds a full log segment or an archive stays uncompressed, so that readers that are a little behind need not decompress it. The time begins again at each start.",
+  ),
   RF_DISK: oneOf(
     "auto",
     ["auto", "uring", "worker"],

@@ -1,4 +1,4 @@
-// Finds truncated Zstandard data, which the runtime's decompressor accepts without an error.
+// Single Zstandard frames, and a check for truncated data, which the decompressor of the runtime accepts without an error.
 
 const FRAME_MAGIC = 0xfd_2f_b5_28;
 const SKIPPABLE_MAGIC = 0x18_4d_2a_50;
@@ -34,4 +34,17 @@ export function isWholeZstandard(bytes: Uint8Array): boolean {
     if ((descriptor & 4) !== 0) at += 4;
   }
   return at === bytes.length && at > 0;
+}
+
+/** Compresses bytes to one Zstandard frame, at the fastest regular level. Blocks. */
+export const compressFrame = (bytes: Uint8Array): Uint8Array =>
+  Bun.zstdCompressSync(bytes, { level: 1 });
+
+/** Decompresses a frame of `compressFrame`; undefined if it is invalid. Blocks, and has no limit of size, so it is not for a client's data. */
+export function decompressFrame(frame: Uint8Array): Uint8Array | undefined {
+  try {
+    return Bun.zstdDecompressSync(frame);
+  } catch {
+    return undefined;
+  }
 }

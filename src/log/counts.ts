@@ -15,6 +15,8 @@ export function countsOf(segments: SegmentSet, upkeep: Upkeep) {
     reclaimRuns: probe.runs,
     reclaimedFiles: probe.files,
     reclaimedBytes: probe.bytes,
+    compression: upkeep.compressor.probe,
+    savedBytes: segments.sums.bytes - segments.sums.diskBytes,
     compactedIndex: segments.compacted.index,
     underived: upkeep.underivedCount,
     freeBytes: upkeep.space.freeBytes,

@@ -28,6 +28,13 @@ export const damaged = (message: string): FileError => new FileError("damaged", 
 export const isUnreadable = (error: unknown): error is FileError =>
   error instanceof FileError && error.kind === "damaged";
 
+/** The byte value that stands in for sectors and blocks that cannot be read. */
+export const UNREADABLE_BYTE = 0xff;
+
+/** Whether an operation failed because its file does not exist. */
+export const isMissing = (error: unknown): error is FileError =>
+  error instanceof FileError && error.kind === "not_found";
+
 /**
  * Blocking file operations. Used at start, before the node serves requests, and by jobs on another thread, but never on the
  * serving thread. A crash can happen between any two calls.

@@ -133,6 +133,36 @@ export interface SiftedChunks {
   readonly isForced: boolean;
 }
 
+/** How a plain file is divided for compression. Block 0 is its header page alone, because a start reads that of every segment. */
+export interface BlockLayout {
+  readonly plainBytes: number;
+  readonly blockBytes: number;
+}
+
+/** What a compressed file's table says of one block's frame. */
+export interface BlockRow {
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
+/** A step of the compression of the plain file `name`. */
+export type CompressJob = BlockLayout & { readonly name: string } & (
+    | { readonly kind: "sample_blocks" }
+    /** Writes the frames of the blocks `[from, to)` at `position`, syncs them, and reads them back. */
+    | {
+        readonly kind: "compress_blocks";
+        readonly from: number;
+        readonly to: number;
+        readonly position: number;
+      }
+    /** Writes the tables, the last one at `position`, and lets the compressed file take the place of the plain one. */
+    | {
+        readonly kind: "finish_blocks";
+        readonly rows: readonly BlockRow[];
+        readonly position: number;
+      }
+  );
+
 /** A background file job. Plain data, which is sent to another thread by structured clone. */
 export type DiskJob =
   /**
@@ -177,6 +207,7 @@ export type DiskJob =
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
   /** Returns the free disk space. On copy-on-write file systems, also creates a filler file that can be deleted when the disk is full. */
   | { readonly kind: "free_bytes" }
+  | CompressJob
   | DeriveJob
   | MergeJob
   | PlanArchiveJob
@@ -199,4 +230,7 @@ export interface JobResult {
   /** Results of the jobs `map_keys` and `sift_chunks`. */
   readonly mapped?: MappedKeys;
   readonly sifted?: SiftedChunks;
+  /** Results of the jobs `sample_blocks` and `compress_blocks`. */
+  readonly estimatedBytes?: number;
+  readonly rows?: readonly BlockRow[];
 }

@@ -29,6 +29,8 @@ export interface LiveSegment {
   /** Byte position of the next write in the segment; the segment's valid length once it is sealed. */
   position: number;
   isDerived: boolean;
+  /** Size on the disk, if the file is compressed. All other sizes and positions are those of the plain file. */
+  compressedBytes?: number;
   /** The segment was found damaged and has not been replaced yet. */
   isDamaged: boolean;
   /** The segment is being repaired: nothing else may replace it meanwhile. */
@@ -114,6 +116,10 @@ export function newSegmentHeader(
 ): SegmentHeader {
   return { sequence, salt: options.randomSalt(), fileBytes: options.segmentBytes, clusterId };
 }
+
+/** The bytes that a sealed segment or an archive takes on the disk, without its preallocated rest. */
+export const diskBytesOf = ({ position, compressedBytes = position }: LiveSegment): number =>
+  Math.min(position, compressedBytes);
 
 /** Whether a segment contains entries. It has none if the first write after its creation did not fit. */
 export const hasEntries = ({ firstIndex, chain }: LiveSegment): boolean =>

@@ -22,6 +22,7 @@ export { type StoredPosition, type StoredRecord, StoredTopic } from "./backup/st
 export { tablesOf } from "./backup/tables.ts";
 export { missingIn, openBackup, type VerifiedBackup, verifyBackup } from "./backup/verify.ts";
 export type { KeyRule } from "./compaction/key-compactor.ts";
+export { PlainFiles } from "./compression/plain-files.ts";
 export {
   type Disk,
   type DiskCompletion,
@@ -66,6 +67,7 @@ export { filesOf, type OfferedFiles } from "./offered-files.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";
 export { type FloorSearch, FloorWalk } from "./read/floor-walk.ts";
+export { PlainDisk } from "./read/plain-disk.ts";
 export { bytesBetween } from "./read/stored-bytes.ts";
 export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";

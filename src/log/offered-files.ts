@@ -33,6 +33,16 @@ export interface OfferedFiles {
   readonly clean?: CleanOffsets | undefined;
 }
 
+/** The empty snapshot of a log that has no immutable files yet. */
+export const NOTHING_OFFERED: OfferedFiles = {
+  index: 0,
+  term: 0,
+  segments: [],
+  archives: [],
+  compacted: null,
+  base: null,
+};
+
 /** One file of a snapshot for a peer or a backup. Files are numbered: the segments in order, then the archives, then the state snapshot. */
 export interface OfferedFile {
   readonly name: string;

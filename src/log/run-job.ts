@@ -3,8 +3,11 @@
 import { assertNever } from "../lib/assert.ts";
 import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
 import { KeySpill } from "./compaction/key-spill.ts";
+import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compress-jobs.ts";
+import { PlainFiles } from "./compression/plain-files.ts";
 import type { Files } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
+import { fileName } from "./format/files.ts";
 import { META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
@@ -17,7 +20,8 @@ import { verifyBase } from "./state/state-file.ts";
 const ZERO_PIECE_BYTES = 1 << 20;
 
 /** Runs one background file job of the log. Throws `FileError`. */
-export function runJob(files: Files, job: DiskJob): JobResult {
+export function runJob(directory: Files, job: DiskJob): JobResult {
+  const files = PlainFiles.of(directory);
   switch (job.kind) {
     case "prepare_segment": {
       const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
@@ -60,10 +64,12 @@ export function runJob(files: Files, job: DiskJob): JobResult {
     }
     case "verify_segment": {
       verifySegment(files, job);
+      files.verifyTables(fileName(job.sequence, "log"));
       return {};
     }
     case "verify_archive": {
       scanArchive(files, job, () => undefined);
+      files.verifyTables(fileName(job.sequence, "archive"));
       return {};
     }
     case "verify_base": {
@@ -101,6 +107,13 @@ export function runJob(files: Files, job: DiskJob): JobResult {
       return {};
     case "derive_archive":
       deriveArchive(files, job);
+      return {};
+    case "sample_blocks":
+      return { estimatedBytes: sampleBlocks(directory, job) };
+    case "compress_blocks":
+      return { rows: compressBlocks(directory, job) };
+    case "finish_blocks":
+      finishBlocks(directory, job);
       return {};
     default:
       return assertNever(job);

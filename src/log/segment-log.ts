@@ -27,7 +27,7 @@ import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
 import type { LogHolds } from "./holds.ts";
 import { freshSegment, hasEntries, type LiveSegment, nameOf, noteEntry } from "./live-segment.ts";
-import type { OfferedFiles } from "./offered-files.ts";
+import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
 import { EntryReader } from "./read/entry-reader.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { SegmentReader } from "./read/segment-reader.ts";
@@ -55,15 +55,6 @@ export interface SealedWrite {
 }
 
 const APPEND_TOKEN = 0;
-/** The empty snapshot of a log that has no immutable files yet. */
-const NOTHING_OFFERED: OfferedFiles = {
-  index: 0,
-  term: 0,
-  segments: [],
-  archives: [],
-  compacted: null,
-  base: null,
-};
 
 /** The on-disk log of one node: appends entries to segment files, and runs the background work on those files. */
 export class SegmentLog {
@@ -153,6 +144,7 @@ export class SegmentLog {
     this.#upkeep.onDamage = this.reader.files.onDamage;
     this.entries.onDamage = this.reader.files.onDamage;
     this.#upkeep.onReclaimed = (olds) => this.#reclaimed(olds);
+    this.#upkeep.onCompressed = ({ sequence }) => this.#open.drop(sequence);
     // A log without entries ends at its last compacted entry.
     this.#end = recovered.compacted;
   }
@@ -177,6 +169,11 @@ export class SegmentLog {
   /** Advances background compaction, which reclaims disk space. Must be called often; compaction throttles itself. */
   reclaim(nowMs: number, floors: Floors): void {
     this.#upkeep.reclaim(nowMs, floors);
+  }
+
+  /** Advances the compression of sealed files, like `reclaim`. Only at a feature level that has compressed files. */
+  compress(nowMs: number): void {
+    this.#upkeep.compress(nowMs, this.probe.writtenBytes);
   }
 
   /** Runs compaction without throttling, until all reclaimable disk space is free. */
@@ -209,11 +206,11 @@ export class SegmentLog {
     return this.#upkeep.isFull;
   }
 
-  /** Total size in bytes of the log's files, including preallocated space. */
+  /** Total size in bytes of the log's files on the disk, including preallocated space. */
   get segmentBytes(): number {
     const newest = this.segments.all().at(-1);
     const newestBytes = this.segments.hasActive ? newest?.fileBytes : newest?.position;
-    return this.segments.sums.bytes + (newestBytes ?? 0);
+    return this.segments.sums.diskBytes + (newestBytes ?? 0);
   }
 
   /** About the size of a backup: the written bytes of all segments and archives, and the state snapshot. */
@@ -563,7 +560,7 @@ export class SegmentLog {
    */
   reincarnate(meta: Meta): void {
     assert(this.isQuiet, "A log must be idle when it is opened again");
-    replaceFile(this.#disk.files, META_FILE, encodeChecked(meta));
+    replaceFile(this.#disk.files, META_FILE, encodeChecked(this.#upkeep.compressor.stamped(meta)));
   }
 
   /** Whether the log has no disk write and no background job in progress. */

@@ -5,13 +5,20 @@ import { assert } from "../lib/assert.ts";
 import type { Files } from "./disk.ts";
 import { GrowingIndex, type IndexPoint } from "./format/offset-index.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "./format/segment.ts";
-import { type LiveSegment, shortenSegment } from "./live-segment.ts";
+import { diskBytesOf, type LiveSegment, shortenSegment } from "./live-segment.ts";
 import { LOG_TUNING } from "./tuning.ts";
 
 /** The segments that contain one partition, oldest first. */
 interface PartitionSegments {
   readonly segments: LiveSegment[];
   readonly firstOffsets: number[];
+}
+
+interface Sums {
+  readonly bytes: number;
+  /** The same after compression. */
+  readonly diskBytes: number;
+  readonly archives: number;
 }
 
 /** All files of a log that hold records (archives, sealed segments and the active segment), in log order. */
@@ -23,7 +30,7 @@ export class SegmentSet {
   /** A counter that changes whenever records move to another file of the log. */
   generation = 0;
   /** Cached size and archive count of all segments but the newest, which still grows. Undefined after the list changes. */
-  #sums: { readonly bytes: number; readonly archives: number } | undefined;
+  #sums: Sums | undefined;
   /** The spacing of index points in segments that still grow. */
   readonly pointSpacingBytes: number;
 
@@ -32,16 +39,23 @@ export class SegmentSet {
   }
 
   /** Total size of all segments and archives except the newest, and the number of archives among them. Cached, because it is read often. */
-  get sums(): { readonly bytes: number; readonly archives: number } {
+  get sums(): Sums {
     if (this.#sums === undefined) {
-      let [bytes, archives] = [0, 0];
-      for (const { kind, position } of this.#segments.slice(0, -1)) {
-        bytes += position;
-        if (kind === "archive") archives += 1;
+      let [bytes, diskBytes, archives] = [0, 0, 0];
+      for (const segment of this.#segments.slice(0, -1)) {
+        bytes += segment.position;
+        diskBytes += diskBytesOf(segment);
+        if (segment.kind === "archive") archives += 1;
       }
-      this.#sums = { bytes, archives };
+      this.#sums = { bytes, diskBytes, archives };
     }
     return this.#sums;
+  }
+
+  /** Notes that a file is compressed, and has this size on the disk. */
+  noteCompressed(segment: LiveSegment, bytes: number): void {
+    segment.compressedBytes = bytes;
+    this.#sums = undefined;
   }
 
   /** Total size in bytes of the segments after the one that contains the log entry at `index`. */

@@ -33,6 +33,22 @@ export interface LogTuning {
   readonly reclaimAgainMs: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
+  /** A file is compressed this many milliseconds after it got its index, or after the start. */
+  readonly compressAgeMs: number;
+  /** Milliseconds between two searches for a file to compress. */
+  readonly compressLookMs: number;
+  /** Plain bytes that are compressed per second, less `compressYieldFactor` for each byte that is appended to the log. */
+  readonly compressBytesPerSecond: number;
+  readonly compressYieldFactor: number;
+  /** Plain bytes of one block of a compressed file, and of the blocks that one job compresses. */
+  readonly compressBlockBytes: number;
+  readonly compressPieceBytes: number;
+  /** A file stays plain unless it shrinks to this share of its size. */
+  readonly compressShareMax: number;
+  /** With more bytes in plain archives, they are compressed at once, and purges and compaction by key wait. */
+  readonly compressBacklogBytes: number;
+  /** Memory for the tables and the decompressed blocks that were read last. */
+  readonly blockCacheBytes: number;
   /** Most memory of the key map of compaction by key. With more keys than it holds, a pass takes several windows. */
   readonly keyMapBytes: number;
   /** Bytes of records whose keys one job hashes. */
@@ -101,6 +117,15 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   reclaimSourcesMax: 4,
   reclaimAgainMs: 5000,
   rangesPerStepMax: 2000,
+  compressAgeMs: 30_000,
+  compressLookMs: 500,
+  compressBytesPerSecond: 64 << 20,
+  compressYieldFactor: 2,
+  compressBlockBytes: 64 << 10,
+  compressPieceBytes: 1 << 20,
+  compressShareMax: 0.8,
+  compressBacklogBytes: 256 << 20,
+  blockCacheBytes: 4 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
   keyLookMs: 250,

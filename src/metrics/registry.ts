@@ -65,6 +65,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...memoryMetrics(sources),
     ...shareMetrics(sources.shares),
     ...logMetrics(sources),
+    ...compressionMetrics(sources),
     ...writeMetrics(sources),
     ...raftMetrics(sources),
     ...rocketMetrics(sources),
@@ -397,6 +398,35 @@ const logMetrics = ({ node }: MetricsSources) => [
           value: bytes,
           labels: { holder, node: nodeId },
         })),
+  ),
+];
+
+/** Metrics of the compression of sealed files. */
+const compressionMetrics = ({ node }: MetricsSources) => [
+  gauge(
+    "ayder_compression_saved_bytes",
+    "Bytes by which compression has made the log's present files smaller.",
+    () => node().log().savedBytes,
+  ),
+  counter(
+    "ayder_compression_files_total",
+    "Files that were compressed since the start.",
+    () => node().log().compression.compressed,
+  ),
+  counter(
+    "ayder_compression_skipped_files_total",
+    "Files that were left plain since the start, because they do not shrink.",
+    () => node().log().compression.incompressible,
+  ),
+  counter(
+    "ayder_compression_failures_total",
+    "Compressions that a full disk or damage has ended since the start.",
+    () => node().log().compression.failed,
+  ),
+  counter(
+    "ayder_compression_read_blocks_total",
+    "Blocks of compressed files that were decompressed for readers.",
+    () => node().log().decompressedBlocks,
   ),
 ];
 

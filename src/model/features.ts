@@ -62,6 +62,8 @@ export const FEATURE = {
   schedules: 4,
   /** Feature: a record can name the codec of its producer's batch (record flag 128). */
   recordCodecs: 4,
+  /** Feature: sealed segments and archives can be compressed. A node that does so cannot return to an older version. */
+  compressedFiles: 4,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

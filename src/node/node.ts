@@ -3,7 +3,7 @@
 
 import { Broker, type BrokerTuning } from "../broker/mod.ts";
 import { FatalError } from "../lib/fatal.ts";
-import { type Identity, openIdentity, setAside } from "../log/mod.ts";
+import { type Identity, openIdentity, PlainFiles, setAside } from "../log/mod.ts";
 import { isAlone } from "../model/cluster.ts";
 import { FEATURE_LEVEL } from "../model/features.ts";
 import {
@@ -98,18 +98,19 @@ export class Node {
 
   #open(joining: Joining | undefined): void {
     const { disk, nodeId, cluster, randomId, logger } = this.#options;
+    const files = PlainFiles.of(disk.files);
     for (;;) {
       let identity: Identity | undefined;
       try {
         const startsAlone = cluster === undefined;
-        identity = openIdentity(disk.files, { nodeId, startsAlone, randomId });
+        identity = openIdentity(files, { nodeId, startsAlone, randomId });
         if (cluster !== undefined && identity.meta.clusterId === "") this.#form(identity, cluster);
         else this.#recover(identity, joining);
         return;
       } catch (error) {
         if (!isDataLoss(error) || !this.#hasPeers(identity)) throw error;
         logger.error("data_quarantined", { message: error.message, to: "quarantine" });
-        setAside(disk.files);
+        setAside(files);
       }
     }
   }

@@ -78,6 +78,8 @@ export function createNode(
       tailBytes: limits.TAIL_BUFFER_BYTES,
       segmentsKept: config.segmentsKept,
       holdBytesMax: config.holdBytesMax,
+      compresses: config.compressesFiles,
+      compressAgeMs: config.compressAfterMs,
     },
     tuning: {
       ...(cluster && { replica: { absenceMsMax: cluster.absenceMs } }),

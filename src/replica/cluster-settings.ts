@@ -79,7 +79,7 @@ export class ClusterSettings {
   saveFormat(): void {
     this.savedLevel = this.#state.featureLevel;
     const format = dataFormat(this.savedLevel);
-    if (format === this.#format) return;
+    if (format <= this.#format) return;
     this.#format = format;
     this.#consensus.log.saveMeta({ ...this.#consensus.identity.meta, format });
   }

@@ -6,14 +6,15 @@ import type { KvState } from "../kv/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 import {
   type ChainEnd,
-  type Disk,
   type HardState,
   type IncomingFiles,
   LOG_TUNING,
+  PlainDisk,
   type SegmentLog,
 } from "../log/mod.ts";
 import { isAlone, isMember, type KafkaAddress, type Membership } from "../model/cluster.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
+import { FEATURE } from "../model/features.ts";
 import type { ProduceSink } from "../model/produce.ts";
 import type { RelayMessage } from "../model/relayed.ts";
 import type { Vitals } from "../model/vitals.ts";
@@ -80,7 +81,7 @@ export interface ReplicaEvents {
 export class Replica {
   readonly state: TopicsState;
   readonly kv: KvState;
-  readonly disk: Disk;
+  readonly disk: PlainDisk;
   readonly sink: ProduceSink;
   readonly consensus: Consensus;
   readonly raft: RaftState;
@@ -142,7 +143,8 @@ export class Replica {
 
   /** Recovers the node's log and state from disk, and blocks until that is done. Throws `FatalError`, `FileError`. */
   constructor(options: ReplicaOptions) {
-    const { clock, cluster, disk, limits, logger } = options;
+    const { clock, cluster, limits, logger } = options;
+    const disk = new PlainDisk(options.disk, { ...LOG_TUNING, ...limits });
     const { addresses, electionTicks, tickMs } = cluster;
     this.#options = options;
     this.disk = disk;
@@ -163,7 +165,7 @@ export class Replica {
     this.#appliedChain = recovered.log.appliedChain;
     this.replayedEntries = recovered.log.replayedEntries;
 
-    const consensus = new Consensus(options, recovered, {
+    const consensus = new Consensus({ ...options, disk }, recovered, {
       lose: () => this.#lose(),
       truncate: (index) => this.writes.truncate(index, this.#appliedChain),
       confirmRead: (context, index) => this.reads.confirmed(context, index),
@@ -468,6 +470,7 @@ export class Replica {
       this.#lastRoomMs = now;
       this.log.askRoom();
       this.log.reader.buffers.shrink();
+      this.disk.shrink();
       this.transfers.reportDiskFull();
     }
     this.gate.logRoom();
@@ -476,6 +479,7 @@ export class Replica {
     this.log.maintain(this.appliedIndex);
     this.turns.enter("reclaiming");
     this.#holds.tick(now);
+    if (this.state.featureLevel >= FEATURE.compressedFiles) this.log.compress(now);
     this.log.reclaim(now, { floorOf: this.#offsets.floorOf, version: this.#floorsVersion });
     this.compaction.tick(now);
     this.turns.enter("keys");

@@ -59,6 +59,8 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   steering_start_forgotten: 4,
   steering_rate_per_request: 8,
   steering_pause_ignored: 17,
+  compressed_not_synced: 1,
+  compressed_table_unchecked: 1,
   schedule_progress_apart: 2,
   schedule_pending_ignored: 18,
   schedule_survives_topic: 2,
@@ -153,6 +155,17 @@ describe("simulations of several nodes", () => {
     const firings = ["timers", "periods", "crons", "late", "skips", "runs", "restored"];
     const others = ["cancelled", "gone", "limit_exceeded", "disk_full", "redirect_to_leader"];
     expect([...firings, ...others].filter((what) => !reached[what])).toEqual([]);
+  });
+
+  test("compress sealed files through crashes, and repair a flipped bit in one", () => {
+    const reached = { compressed: 0, deaths: 0, repairs: 0 };
+    for (let seed = 1; seed <= 12; seed++) {
+      const world = new ClusterWorld(seed, { compresses: true });
+      world.run();
+      for (const what of ["compressed", "deaths", "repairs"] as const)
+        reached[what] += world.compressed?.counts[what] ?? 0;
+    }
+    expect(Object.values(reached)).not.toContain(0);
   });
 
   test("remove replaced records and tombstones of a compacted topic, and keep its last values", () => {

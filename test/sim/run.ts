@@ -12,6 +12,7 @@
 //   --epochs               with --cluster: every seed has a group of Kafka's consumer protocol
 //   --steer                with --cluster: every seed has time limits, rates, pauses and discards of work queues
 //   --schedules            with --cluster: clients set, cancel and run schedules and timers
+//   --zstd                 with --cluster: nodes compress their sealed files, die meanwhile, and get a flipped bit in one
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
 //   --bucket               with --cluster: every seed has a bucket
 //   --compact              with --cluster: every seed has a compacted topic
@@ -48,6 +49,7 @@ const { values } = parseArgs({
     epochs: { type: "boolean" },
     steer: { type: "boolean" },
     schedules: { type: "boolean", default: false },
+    zstd: { type: "boolean", default: false },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
     bucket: { type: "boolean", default: false },
@@ -116,6 +118,7 @@ function clusterRun(name: string | undefined): Run {
     hasEpochMembers: values.epochs,
     hasSteering: values.steer,
     hasSchedules: values.schedules,
+    compresses: values.zstd,
     hasBucket: values.bucket,
     ...(bug && optionsFor(bug)),
   };
@@ -185,6 +188,7 @@ function report(result: SeedResult, withTrace: boolean): number {
     "epochs",
     "steer",
     "schedules",
+    "zstd",
     "noqueues",
     "noproducers",
     "bucket",

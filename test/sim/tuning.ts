@@ -220,6 +220,15 @@ const KV: Choices<NonNullable<NodeTuning["kv"]>> = {
 
 const LOG: Choices<LogTuning> = {
   // These tuning thresholds get no values here, because the simulation's plan (plan.ts) chooses them.
+  compressAgeMs: [],
+  compressLookMs: [],
+  compressBytesPerSecond: [],
+  compressYieldFactor: [],
+  compressBlockBytes: [],
+  compressPieceBytes: [],
+  compressShareMax: [],
+  compressBacklogBytes: [],
+  blockCacheBytes: [0, 5000],
   keyMapBytes: [],
   keyPieceBytes: [],
   keyLookMs: [],

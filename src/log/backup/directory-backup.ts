@@ -3,7 +3,7 @@
 
 import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
-import { fileName } from "../format/files.ts";
+import { backupFormat, fileName } from "../format/files.ts";
 import { endOf, missingFiles, readManifest } from "../format/manifest.ts";
 import {
   decodeChecked,
@@ -108,7 +108,7 @@ function headOf(files: Files): BackupHead {
   end = tail.end;
   const { archives, base } = manifest;
   return {
-    format: meta.format,
+    format: backupFormat(meta.format),
     // The backup is dated by its last log entry, because the node may have been stopped long ago.
     createdMs: end.timestampMs,
     nodeId: meta.nodeId,

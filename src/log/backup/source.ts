@@ -1,9 +1,8 @@
 // Makes a backup from the files of a running log. All files are opened at the beginning, so they stay readable when they are
 // merged, moved or removed. The consumer of the stream requests one piece at a time.
 
-import { type Disk, type DiskFile, FileError, isUnreadable } from "../disk.ts";
+import { type Disk, type DiskFile, FileError, isUnreadable, UNREADABLE_BYTE } from "../disk.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
-import { UNREADABLE_BYTE } from "../repair/salvage.ts";
 import {
   BACKUP_PIECE_BYTES,
   type BackupHead,

@@ -9,14 +9,20 @@ export const FORMAT_VERSION = 3;
 const LEVELED_FORMAT = 4;
 /** The format version in the header of backups that do not contain all files of their log. Ayder 0.1.0 refuses this format with a message. */
 export const EXTENDED_FORMAT = 5;
+/** The format version of a data directory that may have compressed files. Its backups have none, and keep their version. */
+export const COMPRESSED_FORMAT = 6;
 
 /** Returns the format version to write into a data directory or a backup, given the feature level of its log. */
 export const dataFormat = (featureLevel: number): number =>
   featureLevel === 0 ? FORMAT_VERSION : LEVELED_FORMAT;
 
-/** Whether this program can open data directories and backups with the given format version. */
+/** Whether this program can open backups with the given format version. */
 export const isKnownFormat = (format: number): boolean =>
   format === FORMAT_VERSION || format === LEVELED_FORMAT;
+
+/** The format version of a backup of a data directory with this version. */
+export const backupFormat = (format: number): number =>
+  format === COMPRESSED_FORMAT ? LEVELED_FORMAT : format;
 
 /** Kinds of data files, which are also their name extensions. */
 export const FILE_KINDS = ["log", "archive", "index", "delta", "base"] as const;

@@ -79,6 +79,8 @@ export interface Manifest {
   readonly damage: string | null;
   /** Absent until compaction by key has handled a tombstone. */
   readonly clean?: CleanOffsets | undefined;
+  /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
+  readonly incompressible?: readonly number[];
 }
 
 /** The manifest (list of log files) of an empty data directory. */

@@ -2,7 +2,8 @@
 // damage.
 
 import { RecordCursor } from "../../model/record.ts";
-import { FileError, type Files, isUnreadable } from "../disk.ts";
+import { PlainFiles } from "../compression/plain-files.ts";
+import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { scanArchive } from "../format/archive.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import { endOf, type Manifest, missingFiles } from "../format/manifest.ts";
@@ -28,6 +29,7 @@ import { findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
+import { readAround } from "../repair/salvage.ts";
 import { verifyBase } from "../state/state-file.ts";
 import { type TopicReport, TopicTally } from "./topics.ts";
 import { startProblems } from "./trial-start.ts";
@@ -58,6 +60,12 @@ export interface ArchiveReport {
   readonly fault: string | undefined;
 }
 
+interface CompressedReport {
+  readonly name: string;
+  readonly plainBytes: number;
+  readonly diskBytes: number;
+}
+
 /** What `ayder inspect` found in a data directory. */
 export interface DirectoryReport {
   readonly nodeId: string | undefined;
@@ -65,6 +73,8 @@ export interface DirectoryReport {
   readonly problems: readonly string[];
   readonly segments: readonly SegmentReport[];
   readonly archives: readonly ArchiveReport[];
+  /** The segments and archives that are compressed, with their sizes before and after that. */
+  readonly compressed: readonly CompressedReport[];
   readonly topics: readonly TopicReport[];
   /** The records that are in the bucket. */
   readonly packed: readonly RecordRange[];
@@ -90,7 +100,8 @@ export const isOfNode = (files: Files): boolean =>
     );
 
 /** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. */
-export function inspectLog(files: Files): DirectoryReport {
+export function inspectLog(directory: Files): DirectoryReport {
+  const files = PlainFiles.of(directory);
   const problems: string[] = [];
   const checked = (name: string): unknown => {
     const bytes = readWhole(files, name);
@@ -119,6 +130,7 @@ export function inspectLog(files: Files): DirectoryReport {
   const archives = archivesOf(files, manifest, meta?.clusterId ?? "");
   for (const { name, fault } of archives)
     if (fault !== undefined) problems.push(`${name}: ${fault}`);
+  const compressed = compressedOf(files, [...segments, ...archives], problems);
   const durableIndex = Math.max(syncedIndex, state?.commitIndex ?? 0);
   if (chain.index < durableIndex)
     problems.push(`the log ends at index ${chain.index}, but index ${durableIndex} was durable`);
@@ -130,12 +142,31 @@ export function inspectLog(files: Files): DirectoryReport {
     problems,
     segments,
     archives,
+    compressed,
     topics: topics.report(),
     packed: topics.packed.ranges(),
     compactedIndex: manifest?.compacted?.index ?? 0,
     ...sharesOf(files, manifest, meta?.clusterId ?? "", floorOf),
     isDamaged: problems.length > 0,
   };
+}
+
+/** Describes those of the files that are compressed, and adds damaged tables to `problems`. */
+function compressedOf(
+  files: PlainFiles,
+  found: readonly { readonly name: string }[],
+  problems: string[],
+): readonly CompressedReport[] {
+  return found.flatMap(({ name }) => {
+    const diskBytes = files.compressedBytes(name);
+    try {
+      files.verifyTables(name);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      problems.push(error.message);
+    }
+    return diskBytes === undefined ? [] : { name, plainBytes: files.size(name) ?? 0, diskBytes };
+  });
 }
 
 /** Reads all segments in log order, and adds what is wrong with them to `problems`. */
@@ -152,6 +183,10 @@ function segmentsOf(
   readonly syncedIndex: number;
 } {
   const segments: SegmentReport[] = [];
+  const readable: ReadableFiles = {
+    size: (name) => files.size(name),
+    read: (name, position, into) => readAround(files, name, position, into),
+  };
   let chain = CHAIN_START;
   let syncedIndex = 0;
   for (const name of inOrder(files, manifest)) {
@@ -195,14 +230,14 @@ function segmentsOf(
       chain = compacted;
     if (sealed !== undefined) chain = chainBefore(sealed, chain);
     const scan = { salt: header.salt, from: SEGMENT_DATA_START, end, chain };
-    const result = scanSegment(files, name, scan, (bytes, view, at, entry, position) => {
+    const result = scanSegment(readable, name, scan, (bytes, view, at, entry, position) => {
       records += entry.recordCount;
       topics.visit(bytes, view, at, entry, position);
     });
     const later =
       result.fault === undefined
         ? 0
-        : findMarks(files, { ...scan, name, from: result.position }).syncedIndex;
+        : findMarks(readable, { ...scan, name, from: result.position }).syncedIndex;
     syncedIndex = Math.max(syncedIndex, result.syncedIndex, later);
     segments.push({
       name,

@@ -17,7 +17,14 @@ import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segmen
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { ArchivePlan, JobResult, WriteArchiveJob } from "../jobs.ts";
-import { archiveOf, hasEntries, type LiveSegment, nameOf, openArchive } from "../live-segment.ts";
+import {
+  archiveOf,
+  diskBytesOf,
+  hasEntries,
+  type LiveSegment,
+  nameOf,
+  openArchive,
+} from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { ManifestEdit } from "../upkeep/manifest-owner.ts";
@@ -37,6 +44,8 @@ export interface ReclaimView {
   readonly freeBytes: number;
   /** Whether the node refuses new records for lack of disk space, or soon will. */
   readonly isShort: boolean;
+  /** Whether purges, merges of archives and compaction by key must wait, because their archives are not compressed yet. */
+  readonly isPaused?: boolean;
 }
 
 /** What the reclaimer of disk space needs from the log. */
@@ -123,6 +132,11 @@ export class Reclaimer {
     this.#notBeforeMs = Number.NEGATIVE_INFINITY;
   }
 
+  /** Whether a plain archive of a file's live records would take at most half of the disk space that the file takes. */
+  isSparse(segment: LiveSegment): boolean {
+    return 2 * this.#shares.of(segment).keptBytes <= diskBytesOf(segment);
+  }
+
   /** Replaces a damaged file by an archive of its live records, which were fetched from peers. `archive` is undefined if it has none. */
   replace(damaged: LiveSegment, archive: LiveSegment | undefined, then: () => void): void {
     this.#switch([damaged], archive, () => {
@@ -155,6 +169,7 @@ export class Reclaimer {
     }
     if (view.nowMs < this.#notBeforeMs) return;
     this.#look(view);
+    if (view.isPaused === true) return;
     if (this.#busy === 0) this.#purgeNext(view);
     if (this.#busy > 0) return;
     const steps = this.#pass?.steps ?? this.#options.keys.due(view.floors.floorOf);
@@ -181,7 +196,7 @@ export class Reclaimer {
     if (!this.#shares.step(sealed, files, view.floors)) return;
     const spareIndex = this.#options.holds.spareIndex();
     const released = sealed.filter((segment) => isReleased(segment, spareIndex)).length;
-    const seen = `${this.#shares.seen} ${this.#baseIndex} ${view.isShort} ${released}`;
+    const seen = `${this.#shares.seen} ${this.#baseIndex} ${view.isShort} ${view.isPaused} ${released}`;
     if (seen === this.#settled) return;
     this.#count(sealed);
     if (!this.#choose(sealed, view, spareIndex)) {
@@ -261,8 +276,7 @@ export class Reclaimer {
       isReleased(segment, spareIndex) &&
       !segment.isRepairing &&
       segment.chain.index > 1;
-    const isWorthIt = (segment: LiveSegment): boolean =>
-      2 * this.#shares.of(segment).keptBytes <= segment.position;
+    const isWorthIt = (segment: LiveSegment): boolean => this.isSparse(segment);
     const baseIndex = this.#baseIndex;
     const waiting = sealed.filter((segment) => isFree(segment) && isWorthIt(segment));
     const bytesOf = (some: readonly LiveSegment[]): number =>
@@ -284,7 +298,7 @@ export class Reclaimer {
     }
     const olds =
       this.#sparse(all, (segment) => mayGo(segment) && !segment.isDamaged, isWorthIt) ??
-      this.#small(all, (segment) => mayGo(segment) && !segment.isDamaged);
+      this.#small(all, (segment) => mayGo(segment) && !segment.isDamaged && !view.isPaused);
     if (olds === undefined) return false;
     const needed = olds.reduce(
       (sum, old) => sum + this.#shares.of(old).keptBytes,
@@ -409,7 +423,9 @@ export class Reclaimer {
     if (run.plans.length < run.olds.length) return;
     const bytes = planBytes(run.plans);
     run.bytes = bytes === 0 ? 0 : SEGMENT_DATA_START + bytes;
-    run.pieces = piecesOf(run.plans, this.#options.tuning.reclaimPieceBytes);
+    const { reclaimPieceBytes, compressBlockBytes } = this.#options.tuning;
+    const isCompressed = run.olds.some((old) => old.compressedBytes !== undefined);
+    run.pieces = piecesOf(run.plans, reclaimPieceBytes, isCompressed ? compressBlockBytes : 0);
   }
 
   #write(run: Run): void {
@@ -482,7 +498,7 @@ export class Reclaimer {
       this.#busy -= 1;
       this.probe.runs += 1;
       this.probe.files += olds.length;
-      const before = olds.reduce((sum, old) => sum + old.position, 0);
+      const before = olds.reduce((sum, old) => sum + diskBytesOf(old), 0);
       this.probe.bytes += Math.max(0, before - (archive?.position ?? 0));
       this.#take(olds, archive, compacted);
       reclaimed(olds);
@@ -545,8 +561,13 @@ function pieceBytes(chunks: Float64Array): number {
 /**
  * Yields the record batches that compaction keeps, sorted by partition and offset, in groups of about `pieceBytes`. The
  * source files are in log order, so each partition's offsets already ascend.
+ * @param blockBytes What a read decompresses, however small its batch is. 0 for plain files.
  */
-function* piecesOf(plans: readonly ArchivePlan[], pieceBytes: number): Iterator<Float64Array> {
+function* piecesOf(
+  plans: readonly ArchivePlan[],
+  pieceBytes: number,
+  blockBytes: number,
+): Iterator<Float64Array> {
   const stride = CHUNK_FIELDS + 1;
   const heads = plans.map(() => 0);
   let piece: number[] = [];
@@ -561,7 +582,10 @@ function* piecesOf(plans: readonly ArchivePlan[], pieceBytes: number): Iterator<
       for (; at < chunks.length && chunks[at] === key; at += CHUNK_FIELDS) {
         piece.push(i, ...chunks.subarray(at, at + CHUNK_FIELDS));
         // A sifted batch is read whole, however little of it remains.
-        bytes += keptBytes(chunks[at + CHUNK.bytes] ?? 0);
+        const kept = keptBytes(chunks[at + CHUNK.bytes] ?? 0);
+        const position = chunks[at + CHUNK.position] ?? 0;
+        const jump = Math.abs(position - (chunks[at - CHUNK_FIELDS + CHUNK.position] ?? 0));
+        bytes += Math.max(kept, Math.min(jump, blockBytes) * READ_COST);
         if (bytes < pieceBytes) continue;
         yield Float64Array.from(piece);
         piece = [];

@@ -6,7 +6,13 @@ import { FatalError } from "../../lib/fatal.ts";
 import { aloneAs, type Membership, NO_JOINT_FIELDS } from "../../model/cluster.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { unusable } from "../format/damage.ts";
-import { FORMAT_VERSION, fileName, isKnownFormat, parseFileName } from "../format/files.ts";
+import {
+  backupFormat,
+  FORMAT_VERSION,
+  fileName,
+  isKnownFormat,
+  parseFileName,
+} from "../format/files.ts";
 import { EMPTY_MANIFEST, type Manifest } from "../format/manifest.ts";
 import {
   decodeChecked,
@@ -71,7 +77,7 @@ export function readMeta(files: ReadableFiles): Meta | undefined {
   if (bytes === undefined) return undefined;
   const meta = decodeChecked(bytes) as Meta | undefined;
   if (meta === undefined) throw unusable(`Cannot read ${META_FILE}: its checksum does not match`);
-  if (!isKnownFormat(meta.format)) {
+  if (!isKnownFormat(backupFormat(meta.format))) {
     throw new FatalError(
       "data_format",
       `Cannot open a data directory of format ${meta.format}: this version of the program does not know it`,

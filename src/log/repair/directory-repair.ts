@@ -3,10 +3,11 @@
 // next readable offset, all other records are served, and no offset is assigned twice. Damaged files stay in use for their
 // intact records.
 
+import { PlainFiles } from "../compression/plain-files.ts";
 import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { encodeArchiveHeader, indexArchive } from "../format/archive.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
-import { fileName, parseFileName } from "../format/files.ts";
+import { COMPRESSED_FORMAT, fileName, parseFileName } from "../format/files.ts";
 import {
   type ArchiveFile,
   type BaseFile,
@@ -61,10 +62,10 @@ export interface RepairPlan {
 const SEGMENT_BYTES = 64 << 20;
 /** Plans the repair of a data directory that no node has open. Changes nothing. Throws `FatalError`, `FileError`. */
 export const planRepair = (files: Files, randomSalt: () => number): RepairPlan =>
-  withDamage(() => new Repair(files, randomSalt).plan());
+  withDamage(() => new Repair(PlainFiles.of(files), randomSalt).plan());
 
 class Repair {
-  readonly #files: Files;
+  readonly #files: PlainFiles;
   /** Read access to the data directory's files that returns filler for unreadable bytes instead of throwing an error. */
   readonly #readable: ReadableFiles;
   readonly #randomSalt: () => number;
@@ -90,7 +91,7 @@ class Repair {
   /** The last log entry that the repair has found so far. */
   #end: ChainEnd;
 
-  constructor(files: Files, randomSalt: () => number) {
+  constructor(files: PlainFiles, randomSalt: () => number) {
     this.#files = files;
     this.#readable = {
       size: (name) => files.size(name),
@@ -98,7 +99,8 @@ class Repair {
     };
     this.#randomSalt = randomSalt;
     const read = readMetadata(files, this.#notes.problems);
-    this.#meta = read.meta;
+    const hasCompressed = files.list().some((name) => files.compressedBytes(name) !== undefined);
+    this.#meta = hasCompressed ? { ...read.meta, format: COMPRESSED_FORMAT } : read.meta;
     this.#manifest = read.manifest;
     this.#isMetaLost = read.isMetaLost;
     this.#isManifestLost = read.isManifestLost;

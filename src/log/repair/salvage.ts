@@ -6,7 +6,13 @@ import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { hideAborted } from "../../model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
-import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import {
+  FileError,
+  type Files,
+  isUnreadable,
+  type ReadableFiles,
+  UNREADABLE_BYTE,
+} from "../disk.ts";
 import { parseFileName } from "../format/files.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import {
@@ -68,8 +74,6 @@ export type SalvageableFiles = Pick<Files, "list" | "read" | "size">;
 
 /** Log entries start at file positions that are a multiple of this number. */
 const ALIGNMENT = 8;
-/** The byte value with which salvage fills the sectors that the disk cannot read. */
-export const UNREADABLE_BYTE = 0xff;
 
 /** Options for salvaging the records of a damaged log. */
 export interface SalvageOptions {

@@ -80,7 +80,9 @@ export class Scrubber {
     }
     this.#isBusy = true;
     const job =
-      segment === undefined ? { kind: "verify_base" as const, name } : this.#jobFor(segment);
+      segment === undefined
+        ? { kind: "verify_base" as const, name }
+        : verifyJobOf(segment, this.#clusterId);
     this.#jobs.run(job, (error) => {
       this.#isBusy = false;
       then();
@@ -91,12 +93,13 @@ export class Scrubber {
       return undefined;
     });
   }
+}
 
-  #jobFor(segment: LiveSegment): DiskJob {
-    const { sequence, salt, position: validBytes, previous: chain, chain: end } = segment;
-    const file = { sequence, clusterId: this.#clusterId, validBytes };
-    return segment.kind === "log"
-      ? { kind: "verify_segment", ...file, salt, chain, lastIndex: end.index }
-      : { kind: "verify_archive", ...file };
-  }
+/** The job that verifies a sealed segment or an archive. */
+export function verifyJobOf(segment: LiveSegment, clusterId: string): DiskJob {
+  const { sequence, salt, position: validBytes, previous: chain, chain: end } = segment;
+  const file = { sequence, clusterId, validBytes };
+  return segment.kind === "log"
+    ? { kind: "verify_segment", ...file, salt, chain, lastIndex: end.index }
+    : { kind: "verify_archive", ...file };
 }

@@ -3,6 +3,7 @@
 
 import { assert } from "../../lib/assert.ts";
 import { KeyCompactor } from "../compaction/key-compactor.ts";
+import { Compressor } from "../compression/compressor.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
@@ -36,6 +37,8 @@ export interface LogLimits extends Partial<LogTuning> {
   readonly reserveBytes: number;
   readonly slabBytes: number;
   readonly tailBytes: number;
+  /** Whether sealed files are compressed, once the feature level allows it. Compressed files are read in any case. */
+  readonly compresses?: boolean;
 }
 
 /** Schedules the background work of one log: preallocation, indexes, state snapshots, compaction and scrubbing. */
@@ -44,6 +47,9 @@ export class Upkeep {
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
   /** Called after compaction has removed files: old log entries are gone, or records have moved. */
   onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
+  /** Called when a compressed file has replaced a plain one, whose space is free once it is closed. */
+  onCompressed: (segment: LiveSegment) => void = () => undefined;
+  readonly compressor: Compressor;
   readonly reclaimer: Reclaimer;
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
@@ -125,6 +131,19 @@ export class Upkeep {
       changeManifest: (edit, then) => manifest.change(edit, then),
       reclaimed: (olds) => this.#reclaimed(olds),
       onDamage: (segment, message) => this.onDamage(segment, message),
+    });
+    this.compressor = new Compressor({
+      segments,
+      files: disk.files,
+      jobs,
+      manifest,
+      holds,
+      meta: recovered.meta,
+      segmentBytes: options.limits.segmentBytes,
+      tuning: this.#tuning,
+      isSparse: (segment) => this.reclaimer.isSparse(segment),
+      onDamage: (segment, message) => this.onDamage(segment, message),
+      onCompressed: (segment) => this.onCompressed(segment),
     });
     // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
@@ -231,7 +250,15 @@ export class Upkeep {
   /** Takes the next step of compaction, which reclaims disk space. */
   reclaim(nowMs: number, floors: Floors): void {
     const { freeBytes } = this.space;
-    this.reclaimer.step({ nowMs, floors, freeBytes, isShort: this.#isShort });
+    const { isBehind: isPaused } = this.compressor;
+    this.reclaimer.step({ nowMs, floors, freeBytes, isShort: this.#isShort, isPaused });
+  }
+
+  /** Takes the next step of compression. @param writtenBytes Bytes appended to the log since it was opened. */
+  compress(nowMs: number, writtenBytes: number): void {
+    if (this.#limits.compresses !== true) return;
+    const { freeBytes } = this.space;
+    this.compressor.step({ nowMs, writtenBytes, freeBytes, isShort: this.#isShort });
   }
 
   /** Whether the node refuses new records for lack of disk space, or soon will. */
@@ -499,7 +526,11 @@ export class Upkeep {
   /** Writes `meta.json` again, in the background. */
   saveMeta(meta: Meta): void {
     this.jobs.run(
-      { kind: "replace_file", name: META_FILE, bytes: encodeChecked(meta) },
+      {
+        kind: "replace_file",
+        name: META_FILE,
+        bytes: encodeChecked(this.compressor.stamped(meta)),
+      },
       (error) => {
         // On a full disk the old `meta.json` stays. The node writes the new one at its next start.
         if (error === undefined || error.kind === "no_space") return undefined;

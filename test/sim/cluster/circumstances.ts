@@ -4,6 +4,7 @@
 import type { Prng } from "../../../src/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { withCompaction } from "./compaction.ts";
+import { withCompressedFiles } from "./compressed-files.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
@@ -31,6 +32,8 @@ export interface Demands {
   readonly hasSteering?: boolean | undefined;
   /** Never drawn by chance. */
   readonly hasSchedules?: boolean;
+  /** Likewise. */
+  readonly compresses?: boolean;
   readonly hasBucket?: boolean;
   readonly hasCompaction?: boolean;
 }
@@ -52,6 +55,7 @@ export function planOf(prng: Prng, demands: Demands): ClusterPlan {
   if (demands.hasEpochMembers ?? isDrawn("epoch group", 0.2))
     plan = { ...plan, hasEpochMembers: true, memberShare: Math.max(plan.memberShare, 0.3) };
   if (demands.hasSchedules) plan = withSchedules(plan, prng.fork("schedule plan"));
+  if (demands.compresses) plan = withCompressedFiles(plan, prng.fork("compression plan"));
   if (demands.isPlain) return plan;
   const pick = picker(prng.fork("circumstances"));
   const upgrade = pick(UPGRADES);

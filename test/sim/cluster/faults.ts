@@ -3,6 +3,7 @@
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { Files } from "../../../src/log/disk.ts";
+import { plainName } from "../../../src/log/format/compressed.ts";
 import { fileName } from "../../../src/log/format/files.ts";
 import { readManifest } from "../../../src/log/format/manifest.ts";
 import {
@@ -254,7 +255,7 @@ export class ClusterFaults {
     if (node.isUp) world.processDies(node, "and loses a file");
     node.disk.crashAfterPrimitives(Number.POSITIVE_INFINITY);
     const { files } = node.disk;
-    const kinds = /\.(log|archive|delta|base|index)$|^manifest$|^state$|^meta/;
+    const kinds = /\.(log|archive|zst|delta|base|index)$|^manifest$|^state$|^meta/;
     const names = files.list().filter((name) => kinds.test(name));
     // The loss of the newest log file is the hardest to detect.
     const logs = names.filter((name) => name.endsWith(".log"));
@@ -263,7 +264,10 @@ export class ClusterFaults {
     world.trace.about(node, "lose", name);
     const { open, segments } = readManifest(files);
     const needed = [...open, ...segments.map(({ sequence }) => sequence)];
-    if (needed.some((sequence) => fileName(sequence, "log") === name)) node.lostFile = name;
+    // After a crash, a file can exist in both forms.
+    const isOnly = names.filter((other) => plainName(other) === plainName(name)).length === 1;
+    if (isOnly && needed.some((sequence) => fileName(sequence, "log") === plainName(name)))
+      node.lostFile = name;
     if (world.bug === "missing_log_unnoticed") unlist(files, name);
     files.remove(name);
     files.syncDirectory();
@@ -281,7 +285,7 @@ export class ClusterFaults {
     if (replica === undefined) return;
     const names = files
       .list()
-      .filter((name) => /\.(log|archive|delta|base|index)$|^manifest$|^meta/.test(name));
+      .filter((name) => /\.(log|archive|zst|delta|base|index)$|^manifest$|^meta/.test(name));
     const name = this.#pick(names.sort());
     const end = name.endsWith(".log") ? coveredEnd(node, name) : files.size(name);
     if (end === undefined || end < 1) return;

@@ -1,6 +1,7 @@
 // The checks at the end of a simulation, when all nodes are healthy and idle. Every acknowledged write must exist exactly
 // once at its offset, the same on every node, and the history of the clients must be linearizable.
 
+import { PlainFiles } from "../../../src/log/mod.ts";
 import { checkHistory, type Operation } from "../../support/judge/history.ts";
 import { claim } from "../shadow.ts";
 import { searchByTime } from "./cold-reads.ts";
@@ -80,7 +81,7 @@ export function checkNode(world: ClusterWorld, node: ClusterNode): boolean {
     if (world.wait(node, searchByTime(node, topic, timeMs)) !== true) return false;
     if (ledger.lastIndex !== lastIndex) return false;
   }
-  if (!node.hasRot) ledger.transactions.checkExport(node.id, node.disk.files);
+  if (!node.hasRot) ledger.transactions.checkExport(node.id, PlainFiles.of(node.disk.files));
   return true;
 }
 

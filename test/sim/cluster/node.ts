@@ -317,6 +317,7 @@ export class ClusterNode {
     // As with the real transport, a network event triggers a pass of the node's event loop right afterwards.
     transport.onWake = () => this.#wake();
     plantClusterBug(this.#world.bug, this, replica);
+    this.#world.compressed?.watch(this, replica);
     this.replica = replica;
     this.broker = broker;
     this.openMs = NEVER;

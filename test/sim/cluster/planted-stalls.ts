@@ -20,6 +20,7 @@ import { LogHolds } from "../../../src/log/holds.ts";
 import { SegmentLog } from "../../../src/log/mod.ts";
 import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
 import type { TransactionKey } from "../../../src/model/transaction.ts";
+import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { STEERING_BUGS } from "./planted-steering.ts";
@@ -121,6 +122,7 @@ export const STALLS = {
   ...READER_BUGS,
   ...STEERING_BUGS,
   ...SCHEDULE_BUGS,
+  ...COMPRESSION_BUGS,
 } satisfies Record<string, Stall>;
 
 export type StallBug = keyof typeof STALLS;

@@ -2,6 +2,7 @@
 // that was away or has lost its disk. The member must become a ready voter in bounded time, after a bounded number of copies.
 
 import type { Prng } from "../../../src/lib/prng.ts";
+import { compressedName } from "../../../src/log/format/compressed.ts";
 import { SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
 import { type LiveSegment, nameOf } from "../../../src/log/live-segment.ts";
 import { claim } from "../shadow.ts";
@@ -129,8 +130,11 @@ export class Recovery {
     );
     if (files.length === 0) return undefined;
     const file = files[this.#prng.below(files.length)] as LiveSegment;
-    const name = nameOf(file);
-    const position = SEGMENT_DATA_START + this.#prng.below(file.position - SEGMENT_DATA_START);
+    // The job that compresses the file may be over, and the node not know it yet.
+    const compressedBytes = node.replica?.disk.files.compressedBytes(nameOf(file));
+    const name = compressedBytes === undefined ? nameOf(file) : compressedName(nameOf(file));
+    const end = compressedBytes ?? file.position;
+    const position = SEGMENT_DATA_START + this.#prng.below(end - SEGMENT_DATA_START);
     if (!node.disk.files.file(name).isSynced(position)) return undefined;
     this.#world.trace.about(node, "rot", `${name} at ${position}`);
     node.disk.corruptSyncedSector(name, position);

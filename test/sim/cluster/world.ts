@@ -20,6 +20,7 @@ import { type Demands, planOf } from "./circumstances.ts";
 import { Clients } from "./clients.ts";
 import { isColdFault } from "./cold-reads.ts";
 import { CompactedCalls } from "./compaction.ts";
+import { CompressedFiles } from "./compressed-files.ts";
 import { ClusterFaults } from "./faults.ts";
 import { Hoarders } from "./hoarders.ts";
 import { Invariants } from "./invariants.ts";
@@ -80,6 +81,7 @@ export class ClusterWorld {
   readonly compaction: CompactedCalls | undefined;
   readonly backup: BackupJudge | undefined;
   readonly schedules: ScheduleCalls | undefined;
+  readonly compressed: CompressedFiles | undefined;
   readonly hoarders: Hoarders;
   readonly budgets = new Budgets(this);
   readonly recovery: Recovery;
@@ -149,6 +151,8 @@ export class ClusterWorld {
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
     if (this.plan.hasSchedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
+    if (this.plan.limits.compresses)
+      this.compressed = new CompressedFiles(this, prng.fork("compressed"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
     this.ledger.onEntry.push(() => this.budgets.committed());
@@ -181,6 +185,7 @@ export class ClusterWorld {
       this.#rest();
       this.recovery.upgrade();
       this.recovery.run();
+      this.compressed?.flip();
       // The remaining checks read everything, which would take most of a run's events with slow disks.
       for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;
       this.#compactAll();
@@ -322,7 +327,8 @@ export class ClusterWorld {
   /** Checks why a node stopped by itself: only an injected disk fault allows this. */
   #ended(node: ClusterNode, error: unknown): void {
     if (error instanceof SimCrash) {
-      this.powerFails(node, "in a primitive");
+      if (this.compressed?.isKill() === true) this.processDies(node, "in a primitive");
+      else this.powerFails(node, "in a primitive");
       return;
     }
     if (error instanceof FatalError || error instanceof FileError) {

@@ -1,0 +1,30 @@
+// Planted bugs in the compression of sealed files.
+
+import { COMPRESS_FILE } from "../../../src/log/compression/compress-jobs.ts";
+import { PlainFiles } from "../../../src/log/mod.ts";
+import { SimDirectory } from "../../support/sim/directory.ts";
+import type { ClusterPlan } from "./plan.ts";
+import { replace, type Stall } from "./replace.ts";
+
+const { syncFile } = SimDirectory.prototype;
+const canShow = ({ limits }: ClusterPlan): boolean => limits.compresses === true;
+
+/** The bugs by name. */
+export const COMPRESSION_BUGS = {
+  /** A compressed file replaces the plain one before it is durable. */
+  compressed_not_synced: {
+    canShow,
+    plant: () => [
+      replace(SimDirectory.prototype, {
+        syncFile(file, name) {
+          if (name !== COMPRESS_FILE) syncFile.call(this, file, name);
+        },
+      }),
+    ],
+  },
+  /** The scrub reads only the records, and misses damage in one copy of the table. */
+  compressed_table_unchecked: {
+    canShow,
+    plant: () => [replace(PlainFiles.prototype, { verifyTables: () => undefined })],
+  },
+} satisfies Record<string, Stall>;

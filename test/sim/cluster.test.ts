@@ -160,7 +160,7 @@ describe("simulations of several nodes", () => {
   test("compress sealed files through crashes, and repair a flipped bit in one", () => {
     const reached = { compressed: 0, deaths: 0, repairs: 0 };
     for (let seed = 1; seed <= 12; seed++) {
-      const world = new ClusterWorld(seed, { compresses: true });
+      const world = new ClusterWorld(seed, { isPlain: true, hasQueues: false, compresses: true });
       world.run();
       for (const what of ["compressed", "deaths", "repairs"] as const)
         reached[what] += world.compressed?.counts[what] ?? 0;

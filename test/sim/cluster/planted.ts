@@ -70,7 +70,7 @@ export type ClusterBug = (typeof CLUSTER_BUGS)[number];
 /** The options with which the search for a planted bug runs. */
 export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
   bug,
-  isPlain: !isStall(bug),
+  isPlain: !isStall(bug) || bug.startsWith("compressed_"),
   hasBucket: bug.startsWith("bucket_"),
   hasCompaction: bug === "tombstones_early",
   hasEpochMembers: bug.startsWith("epoch_"),

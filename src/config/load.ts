@@ -175,11 +175,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     corsOrigins: settings.RF_CORS_ORIGINS ?? [],
     logLevel: isText && settings.RF_LOG_LEVEL === "info" ? "warn" : settings.RF_LOG_LEVEL,
     logFormat: isText ? "text" : "json",
-    segmentBytes: settings.RF_SEGMENT_BYTES,
-    segmentsKept: settings.RF_SEGMENTS_KEPT,
-    holdBytesMax: settings.RF_HOLD_BYTES,
-    compressesFiles: settings.RF_COMPRESS_FILES,
-    compressAfterMs: settings.RF_COMPRESS_AFTER_MS,
+    ...logFilesOf(settings),
     disk: settings.RF_DISK,
     writeTimeoutMs: settings.RF_WRITE_TIMEOUT_MS,
     httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),
@@ -235,6 +231,15 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   if (problems.length > 0) return fail({ problems, notices });
   return succeed({ config: Object.freeze(config), notices });
 }
+
+/** The settings of the log's files. */
+const logFilesOf = (settings: Settings) => ({
+  segmentBytes: settings.RF_SEGMENT_BYTES,
+  segmentsKept: settings.RF_SEGMENTS_KEPT,
+  holdBytesMax: settings.RF_HOLD_BYTES,
+  compressesFiles: settings.RF_COMPRESS_FILES,
+  compressAfterMs: settings.RF_COMPRESS_AFTER_MS,
+});
 
 /** The limits of requests and records. @param values The settings that the operator has given. */
 const sizesOf = (settings: Settings, values: Readonly<Record<string, string>>) => ({

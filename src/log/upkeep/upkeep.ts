@@ -109,40 +109,28 @@ export class Upkeep {
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
     const holds = new LogHolds(segments, this.#tuning, () => this.#isShort);
     this.holds = holds;
-    this.keys = new KeyCompactor({
-      holds,
-      segmentBytes: options.limits.segmentBytes,
-      segments,
-      clusterId,
-      tuning: this.#tuning,
-      manifest,
-      randomSalt: options.randomSalt,
-    });
+    const { segmentBytes } = options.limits;
+    const onDamage = (segment: LiveSegment, message: string) => this.onDamage(segment, message);
+    const shared = { holds, segments, segmentBytes, clusterId, tuning: this.#tuning };
+    this.keys = new KeyCompactor({ ...shared, manifest, randomSalt: options.randomSalt });
     this.reclaimer = new Reclaimer({
+      ...shared,
       keys: this.keys,
-      holds,
       isEnding: () => jobs.isEnding,
-      segments,
       host: this.host,
       files: disk.files,
-      clusterId,
-      segmentBytes: options.limits.segmentBytes,
-      tuning: this.#tuning,
       changeManifest: (edit, then) => manifest.change(edit, then),
       reclaimed: (olds) => this.#reclaimed(olds),
-      onDamage: (segment, message) => this.onDamage(segment, message),
+      onDamage,
     });
     this.compressor = new Compressor({
-      segments,
+      ...shared,
       files: disk.files,
       jobs,
       manifest,
-      holds,
       meta: recovered.meta,
-      segmentBytes: options.limits.segmentBytes,
-      tuning: this.#tuning,
       isSparse: (segment) => this.reclaimer.isSparse(segment),
-      onDamage: (segment, message) => this.onDamage(segment, message),
+      onDamage,
       onCompressed: (segment) => this.onCompressed(segment),
     });
     // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.

@@ -64,12 +64,12 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
     }
     case "verify_segment": {
       verifySegment(files, job);
-      files.verifyTables(fileName(job.sequence, "log"));
+      files.verifyRest(fileName(job.sequence, "log"), job.validBytes);
       return {};
     }
     case "verify_archive": {
       scanArchive(files, job, () => undefined);
-      files.verifyTables(fileName(job.sequence, "archive"));
+      files.verifyRest(fileName(job.sequence, "archive"), job.validBytes);
       return {};
     }
     case "verify_base": {

@@ -19,6 +19,7 @@ import {
   plainStart,
   TABLE_COPIES,
 } from "../format/compressed.ts";
+import { PIECE_BYTES } from "../format/segment-scan.ts";
 
 /** Reads a table of a compressed file, given its name on the disk; undefined if none of `copies` is intact. */
 export function readTable(
@@ -65,12 +66,17 @@ export class PlainFiles implements Files {
     return isPlain ? undefined : this.#files.size(compressedName(name));
   }
 
-  /** Throws `FileError` if a file is compressed and a copy of its table is damaged, which no read notices. */
-  verifyTables(name: string): void {
+  /**
+   * Throws `FileError` if a compressed file is damaged where a scan of its entries does not read: in a copy of its table, or
+   * in the blocks after `validBytes`.
+   */
+  verifyRest(name: string, validBytes: number): void {
     if (this.compressedBytes(name) === undefined) return;
     for (const copy of TABLE_COPIES)
       if (readTable(this.#files, compressedName(name), [copy]) === undefined)
         throw damaged(`Cannot read ${compressedName(name)}: its ${copy} table is damaged`);
+    const piece = new Uint8Array(PIECE_BYTES);
+    for (let at = validBytes; this.read(name, at, piece) > 0; ) at += piece.length;
   }
 
   list(): string[] {

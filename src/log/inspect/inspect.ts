@@ -151,16 +151,16 @@ export function inspectLog(directory: Files): DirectoryReport {
   };
 }
 
-/** Describes those of the files that are compressed, and adds damaged tables to `problems`. */
+/** Describes those of the files that are compressed, and adds damage outside their entries to `problems`. */
 function compressedOf(
   files: PlainFiles,
-  found: readonly { readonly name: string }[],
+  found: readonly { readonly name: string; readonly validBytes: number }[],
   problems: string[],
 ): readonly CompressedReport[] {
-  return found.flatMap(({ name }) => {
+  return found.flatMap(({ name, validBytes }) => {
     const diskBytes = files.compressedBytes(name);
     try {
-      files.verifyTables(name);
+      files.verifyRest(name, validBytes);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
       problems.push(error.message);

@@ -25,6 +25,6 @@ export const COMPRESSION_BUGS = {
   /** The scrub reads only the records, and misses damage in one copy of the table. */
   compressed_table_unchecked: {
     canShow,
-    plant: () => [replace(PlainFiles.prototype, { verifyTables: () => undefined })],
+    plant: () => [replace(PlainFiles.prototype, { verifyRest: () => undefined })],
   },
 } satisfies Record<string, Stall>;

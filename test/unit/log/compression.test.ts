@@ -5,7 +5,7 @@ import { DamagedRecords } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { COMPRESS_FILE } from "../../../src/log/compression/compress-jobs.ts";
 import { readTable } from "../../../src/log/compression/plain-files.ts";
-import { plainName } from "../../../src/log/format/compressed.ts";
+import { type BlockTable, blockCount, plainName } from "../../../src/log/format/compressed.ts";
 import { backupOf, inspectLog, PlainFiles, planRepair } from "../../../src/log/mod.ts";
 import { readMeta } from "../../../src/log/recovery/identity.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
@@ -216,6 +216,19 @@ describe("a damaged compressed file", () => {
     next.replica.log.scrubFiles([plainName(name)]);
     next.rest();
     expect(next.replica.log.segments.all()[0]?.isDamaged).toBe(true);
+  });
+
+  test("is found by the scrub if only the unused rest of the segment is damaged", () => {
+    const { plain } = filled([event(0)]);
+    const node = plain.restarted({ limits: { ...limits, compressBlockBytes: 100 } });
+    // One of these records does not fit, and leaves the end of the segment unused.
+    for (let i = 0; i < 12; i++) node.produce(1, "x".repeat(12_000));
+    const [name = ""] = compressedIn(pass(node));
+    const table = readTable(node.disk.files, name) as BlockTable;
+    node.disk.files.file(name).flipBit(table.start(blockCount(table)) - 1);
+    node.replica.log.scrubFiles([plainName(name)]);
+    node.rest();
+    expect(node.replica.log.segments.all()[0]?.isDamaged).toBe(true);
   });
 
   test("is repaired without loss if the block of its header is damaged", () => {

@@ -59,7 +59,7 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   steering_start_forgotten: 4,
   steering_rate_per_request: 8,
   steering_pause_ignored: 17,
-  compressed_not_synced: 21,
+  compressed_not_synced: 8,
   compressed_table_unchecked: 2,
   schedule_progress_apart: 2,
   schedule_pending_ignored: 18,

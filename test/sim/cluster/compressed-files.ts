@@ -17,8 +17,8 @@ const REPAIR_MS_MAX = 90_000;
 const WAIT_MS = 1500;
 /** By job: the chance that the node dies in it or soon after it, and more than the number of its file operations. */
 const DEATHS: Record<string, readonly [chance: number, primitives: number]> = {
-  compress_blocks: [0.02, 6],
-  finish_blocks: [0.15, 10],
+  compress_blocks: [0.08, 6],
+  finish_blocks: [0.4, 10],
 };
 
 /** Turns compression on, with blocks and times in proportion to the small logs. */

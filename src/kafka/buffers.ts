@@ -8,7 +8,7 @@ import { POOLED_BYTES_MIN } from "./tuning.ts";
 class Buffers {
   /** Bytes of the idle buffers. */
   bytes = 0;
-  #idle: Buffer[] = [];
+  readonly #idle: Buffer[] = [];
   #isUsed = false;
   readonly #taken = new WeakMap<ArrayBufferLike, Buffer>();
 
@@ -30,7 +30,7 @@ class Buffers {
 
   /** Whether these bytes lie in a buffer that was taken here, and so stay as they are until it is given back. */
   has(bytes: Uint8Array): boolean {
-    return bytes.length >= POOLED_BYTES_MIN && this.#taken.has(bytes.buffer);
+    return this.#taken.has(bytes.buffer);
   }
 
   /** Gives back the buffer in which some bytes lie, if it was taken here. Nothing may use it afterwards. */
@@ -40,15 +40,29 @@ class Buffers {
     this.#taken.delete(bytes.buffer);
     this.#idle.push(buffer);
     this.bytes += buffer.length;
-    while (this.bytes > limits.KAFKA_BUFFER_BYTES) this.bytes -= this.#idle.shift()?.length ?? 0;
+    this.#keep(limits.KAFKA_BUFFER_BYTES);
+  }
+
+  #keep(bytesMax: number): void {
+    while (this.bytes > bytesMax) {
+      const oldest = this.#idle.shift() as Buffer;
+      this.bytes -= oldest.length;
+      free(oldest);
+    }
   }
 
   /** Drops the idle buffers, unless one was needed since the last call. */
   shrink(): void {
-    if (!this.#isUsed) [this.#idle, this.bytes] = [[], 0];
+    if (!this.#isUsed) this.#keep(0);
     this.#isUsed = false;
   }
 }
 
 /** The buffers of all Kafka connections of the process. */
 export const buffers = new Buffers();
+
+/** Frees the memory of large bytes that nothing uses any more. Left to the garbage collector, hundreds of megabytes pile up. */
+export function free(bytes: Uint8Array): void {
+  if (bytes.length < POOLED_BYTES_MIN || bytes.length !== bytes.buffer.byteLength) return;
+  (bytes.buffer as ArrayBuffer).transfer(0);
+}

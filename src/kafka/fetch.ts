@@ -206,7 +206,10 @@ class Page {
           traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
           return true;
         },
-        bytesWanted: () => Math.max(isFirst() ? 1 : 0, bytesMax - writer.length),
+        bytesWanted: () => {
+          const left = bytesMax - writer.length;
+          return Math.max(isFirst() ? 1 : 0, left > tuning.FETCH_SLACK_SHARE * bytesMax ? left : 0);
+        },
       });
       // Before the end, the next record moves a consumer past a hole.
       if (reached === nextOffset) {

@@ -1,6 +1,6 @@
 // Cuts the bytes of a connection into frames: a length of 32 bits, then a request.
 
-import { buffers } from "./buffers.ts";
+import { buffers, free } from "./buffers.ts";
 import { int32At, type WireReader } from "./wire/reader.ts";
 
 const NO_BYTES = Buffer.alloc(0);
@@ -40,12 +40,12 @@ export class Input {
     return this.parkedBytes >= LENGTH_BYTES + (this.nextSize ?? 0);
   }
 
-  /** Adds bytes, and keeps a reference to them. */
+  /** Adds bytes, and takes them over. */
   push(piece: Buffer): void {
     const copied = this.#large === undefined ? 0 : piece.copy(this.#large, this.#filled);
     this.#filled += copied;
     const rest = copied === 0 ? piece : piece.subarray(copied);
-    if (rest.length === 0) return;
+    if (rest.length === 0) return free(piece);
     this.#bytes =
       this.parkedBytes === 0 ? rest : Buffer.concat([this.#bytes.subarray(this.#at), rest]);
     this.#at = 0;

@@ -1,11 +1,11 @@
 // Walks over the records of a partition in steps, each of which waits for its turn to read.
 
 import type { RecordBatch } from "../broker/mod.ts";
-import { limits } from "../config/mod.ts";
 import { assert } from "../lib/assert.ts";
 import { RecordCursor } from "../model/record.ts";
 import type { ColdPartitions, HeldTopic } from "../serving/mod.ts";
 import type { Call } from "./api.ts";
+import { SCAN_STEP_BYTES } from "./tuning.ts";
 
 /** What to read, and who takes it. */
 export interface Scan {
@@ -44,7 +44,7 @@ export async function scanRecords(call: Call, scan: Scan): Promise<number> {
     return offset > before;
   };
   const step = (): boolean | Promise<boolean> => {
-    const maxBytes = Math.min(limits.CONSUME_STEP_BYTES, scan.bytesWanted());
+    const maxBytes = Math.min(SCAN_STEP_BYTES, scan.bytesWanted());
     const { startOffset, nextOffset } = topic.partition(partition);
     if (maxBytes <= 0 || offset < startOffset || offset >= nextOffset) return false;
     const request = { partition, offset, maxRecords: to - offset, maxBytes };

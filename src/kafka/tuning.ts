@@ -8,6 +8,10 @@ export const LARGE_REQUEST_BYTES = 2_097_152;
 export const LARGE_REQUESTS_SHARE = 0.75;
 /** A Produce request lets others go first after this many bytes of records. */
 export const TURN_BYTES = 2_097_152;
+/** Most bytes of one read of records. It has room for a full batch of a producer, which would otherwise be read in parts. */
+export const SCAN_STEP_BYTES = 1_179_648;
+/** A partition's part of a reply ends with a stored batch if less than this share of its room is left. */
+export const FETCH_SLACK_SHARE = 1 / 8;
 /** Bytes that a waiting Fetch keeps: for itself, for each topic besides its name, and for each partition. */
 export const FETCH_KEPT_BYTES = { request: 2048, topic: 512, partition: 112 } as const;
 /** Longest pause in milliseconds of a connection whose Fetch has found no room to wait. Its client would ask again at once. */

@@ -52,13 +52,15 @@ export interface Memory {
   readonly view: DataView;
 }
 
-/** Up to this many bytes, a loop is faster than creating the view that a native copy needs. */
-const LOOP_BYTES_MAX = 192;
+/** Up to this many bytes, a loop is faster than a native call. */
+const LOOP_BYTES_MAX = 64;
+/** Unlike `set`, it needs no view of the source, which would cost more than copying a kilobyte. */
+const copyNative = Buffer.prototype.copy;
 
 /** Copies `from[start, end)` to `at`, and returns the position after it. */
 export function copy(from: Memory, start: number, end: number, to: Memory, at: number): number {
   if (end - start > LOOP_BYTES_MAX) {
-    to.bytes.set(from.bytes.subarray(start, end), at);
+    copyNative.call(from.bytes, to.bytes, at, start, end);
     return at + end - start;
   }
   // One position that is held as a double would make the compiler give up its fast access to views.

@@ -1,6 +1,7 @@
 // Writes the numbers, texts and bytes of Kafka's protocol into a buffer that grows.
 
 import { buffers } from "../buffers.ts";
+import { POOLED_BYTES_MIN } from "../tuning.ts";
 
 const TWO_32 = 2 ** 32;
 /** Up to this many characters, a loop is faster than a native call. */
@@ -27,7 +28,7 @@ export class WireWriter {
 
   /** Like `raw`, but takes over a buffer of `buffers`, and leaves a large piece in it. Only `pieces` has that piece then. */
   lend(piece: Uint8Array): void {
-    if (buffers.has(piece)) {
+    if (piece.length >= POOLED_BYTES_MIN && buffers.has(piece)) {
       this.#lent.push({ at: this.length, piece });
       this.lentBytes += piece.length;
     } else {

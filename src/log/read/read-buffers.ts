@@ -13,7 +13,7 @@ interface Pool {
   free: Uint8Array[];
 }
 
-/** Pools of small and of large buffers for disk reads. A still larger read gets its own allocation. */
+/** Pools of buffers in three sizes for disk reads. A still larger read gets its own allocation. */
 export class ReadBuffers {
   readonly #disk: Disk;
   readonly #pools: readonly Pool[];
@@ -44,6 +44,8 @@ export class ReadBuffers {
       pool(tuning.sparsePieceBytes, tuning.sparseBuffersKept),
       // Reads of large record batches are rounded to whole blocks at both ends, so leave space for two more blocks.
       pool(tuning.readPieceBytes + 2 * tuning.chunkBlockBytes, tuning.readBuffersKept),
+      // The first read of a batch that fills an entry loads all of it, for its checksum.
+      pool(tuning.readBudgetBytes + 2 * tuning.chunkBlockBytes, tuning.diskReadsMax),
     ];
   }
 

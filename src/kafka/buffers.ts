@@ -61,8 +61,7 @@ class Buffers {
 /** The buffers of all Kafka connections of the process. */
 export const buffers = new Buffers();
 
-/** Frees the memory of large bytes that nothing uses any more. Left to the garbage collector, hundreds of megabytes pile up. */
+/** Frees the whole buffer of large bytes, which nothing else may use. Left to the garbage collector, hundreds of megabytes pile up. */
 export function free(bytes: Uint8Array): void {
-  if (bytes.length < POOLED_BYTES_MIN || bytes.length !== bytes.buffer.byteLength) return;
-  (bytes.buffer as ArrayBuffer).transfer(0);
+  if (bytes.length >= POOLED_BYTES_MIN) (bytes.buffer as ArrayBuffer).transfer(0);
 }

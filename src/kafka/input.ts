@@ -45,7 +45,8 @@ export class Input {
     const copied = this.#large === undefined ? 0 : piece.copy(this.#large, this.#filled);
     this.#filled += copied;
     const rest = copied === 0 ? piece : piece.subarray(copied);
-    if (rest.length === 0) return free(piece);
+    if (copied === piece.buffer.byteLength) free(piece);
+    if (rest.length === 0) return;
     this.#bytes =
       this.parkedBytes === 0 ? rest : Buffer.concat([this.#bytes.subarray(this.#at), rest]);
     this.#at = 0;

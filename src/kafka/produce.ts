@@ -9,6 +9,7 @@ import { ANSWERS_ITSELF, api, type ConnectionCall, mayUse } from "./api.ts";
 import { type BatchHeader, BatchReader, memoryOf, readHeader } from "./batches/batch-reader.ts";
 import { AT, BatchRefused } from "./batches/layout.ts";
 import { unpack } from "./batches/unpack.ts";
+import { free } from "./buffers.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { storedCodec } from "./compression.ts";
 import { inTime } from "./groups/shared.ts";
@@ -260,6 +261,7 @@ class Produce {
       unpacked === undefined
         ? reader.convert(header, header.packed, AT.records, rules)
         : reader.convert(header, memoryOf(unpacked), 0, rules);
+    if (unpacked !== undefined) free(unpacked);
     encoded.topicId = topic.id;
     encoded.partition = part.index;
     encoded.count = header.count;

@@ -1,9 +1,10 @@
 // Compresses the batches of a reply. Records are stored uncompressed, so this is the last step of a fetch.
 
 import { promisify } from "node:util";
-import { gzip, gzipSync, constants as zlib, zstdCompress, zstdCompressSync } from "node:zlib";
+import { gzip, gzipSync } from "node:zlib";
 import { viewOf } from "../../lib/bytes.ts";
 import { CODEC } from "../../model/record.ts";
+import { free } from "../buffers.ts";
 import { Pace } from "../steps.ts";
 import { int32At } from "../wire/reader.ts";
 import { memoryOf } from "./batch-reader.ts";
@@ -35,12 +36,11 @@ function inLine(task: () => Promise<Uint8Array>): Promise<Uint8Array> {
 function byRuntime(
   now: (input: Uint8Array, options: object) => Uint8Array,
   later: (input: Uint8Array, options: object) => Promise<Uint8Array>,
-  optionsOf: (bytes: number) => object,
 ): Packer {
   return (records) =>
     records.length <= INLINE_BYTES_MAX
-      ? now(records, optionsOf(records.length))
-      : inLine(() => later(records, { ...optionsOf(records.length), chunkSize: CHUNK_BYTES }));
+      ? now(records, { level: LEVEL })
+      : inLine(() => later(records, { level: LEVEL, chunkSize: CHUNK_BYTES }));
 }
 
 function byBlocks(format: BlockFormat): Packer {
@@ -51,14 +51,11 @@ function byBlocks(format: BlockFormat): Packer {
 }
 
 const PACKERS: Readonly<Record<number, Packer>> = {
-  [CODEC.gzip]: byRuntime(gzipSync, promisify(gzip), () => ({ level: LEVEL })),
+  [CODEC.gzip]: byRuntime(gzipSync, promisify(gzip)),
   [CODEC.snappy]: byBlocks(SNAPPY),
   [CODEC.lz4]: byBlocks(LZ4),
-  // With the size in the frame, librdkafka need not guess it and start again.
-  [CODEC.zstd]: byRuntime(zstdCompressSync, promisify(zstdCompress), (pledgedSrcSize) => ({
-    pledgedSrcSize,
-    params: { [zlib.ZSTD_c_compressionLevel]: LEVEL },
-  })),
+  // The frame has the size, so librdkafka need not guess it and start again.
+  [CODEC.zstd]: byRuntime(Bun.zstdCompressSync, Bun.zstdCompress),
 };
 
 /**
@@ -75,7 +72,10 @@ export async function compressBatches(batches: Uint8Array): Promise<Uint8Array> 
     output.push(await compressed(batch, pace));
     if (pace.isOver()) await pace.rest();
   }
-  return Buffer.concat(output);
+  const [only] = output;
+  return output.length === 1 && only !== undefined && only.buffer !== batches.buffer
+    ? only
+    : Buffer.concat(output);
 }
 
 async function compressed(batch: Uint8Array, pace: Pace): Promise<Uint8Array> {
@@ -86,6 +86,7 @@ async function compressed(batch: Uint8Array, pace: Pace): Promise<Uint8Array> {
   const packed = records.length < RECORDS_BYTES_MIN ? records : await pack(records, pace);
   const hasShrunk = packed.length < records.length;
   const sealed = Buffer.concat([batch.subarray(0, AT.records), hasShrunk ? packed : records]);
+  if (packed !== records) free(packed);
   const memory = memoryOf(sealed);
   const { view } = memory;
   view.setInt32(AT.length, sealed.length - AT.leaderEpoch);

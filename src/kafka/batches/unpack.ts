@@ -9,18 +9,25 @@ import { unpackLz4 } from "./lz4.ts";
 import { unpackSnappy } from "./snappy.ts";
 import { damaged, tooLarge } from "./unpacked.ts";
 
-/** Output up to this size is decompressed on the main thread, and more in the runtime's threads. */
-const INLINE_BYTES_MAX = 262_144;
-/** Input above this size is expected to give more output than that. */
-const INLINE_INPUT_BYTES_MAX = 65_536;
+/** Records seldom shrink by more than the first factor, and compressed ones seldom by less than the second. */
+const RATIO_MAX = 16;
+const RATIO_MIN = 2;
+/** The pieces in which a thread hands over its output. */
+const CHUNK_BYTES = 262_144;
 
-const GZIP = { name: "gzip", now: gunzipSync, later: promisify(gunzip) };
-const ZSTD = { name: "zstd", now: zstdDecompressSync, later: promisify(zstdDecompress) };
+/** Output of up to `inlineBytes`, about a millisecond of work, is made on the main thread, and more in the runtime's threads. */
+const GZIP = { name: "gzip", now: gunzipSync, later: promisify(gunzip), inlineBytes: 262_144 };
+const ZSTD = {
+  name: "zstd",
+  now: zstdDecompressSync,
+  later: promisify(zstdDecompress),
+  inlineBytes: 1_179_648,
+};
 
 /** Large outputs are made one after the other, so that their memory does not grow with the number of connections. */
 let lastInLine: Promise<unknown> = Promise.resolve();
 
-/** Returns the records of a batch whose attributes name this codec, which is not 0. Throws or rejects with `BatchRefused`. */
+/** Returns the records of a batch whose attributes name this codec, which is not 0, in new memory. Throws or rejects with `BatchRefused`. */
 export function unpack(
   codec: number,
   input: Uint8Array,
@@ -40,20 +47,22 @@ const isTooLarge = (error: unknown): boolean =>
   (error as { readonly code?: unknown }).code === "ERR_BUFFER_TOO_LARGE";
 
 function byRuntime(
-  { name, now, later }: typeof GZIP | typeof ZSTD,
+  { name, now, later, inlineBytes }: typeof GZIP | typeof ZSTD,
   input: Uint8Array,
   bytesMax: number,
 ): Uint8Array | Promise<Uint8Array> {
   const refusal = (error: unknown): BatchRefused =>
     isTooLarge(error) ? tooLarge(bytesMax) : damaged(name, (error as Error).message);
-  if (input.length <= INLINE_INPUT_BYTES_MAX)
+  if (RATIO_MIN * input.length <= inlineBytes)
     try {
-      return now(input, { maxOutputLength: Math.min(bytesMax, INLINE_BYTES_MAX) });
+      // Output in one chunk is not copied again.
+      const chunkSize = Math.min(inlineBytes, RATIO_MAX * input.length) + 64;
+      return now(input, { maxOutputLength: Math.min(bytesMax, inlineBytes), chunkSize });
     } catch (error) {
-      if (!isTooLarge(error) || bytesMax <= INLINE_BYTES_MAX) throw refusal(error);
+      if (!isTooLarge(error) || bytesMax <= inlineBytes) throw refusal(error);
     }
   const output = lastInLine
-    .then(() => later(input, { maxOutputLength: bytesMax, chunkSize: INLINE_BYTES_MAX }))
+    .then(() => later(input, { maxOutputLength: bytesMax, chunkSize: CHUNK_BYTES }))
     .catch((error: unknown) => Promise.reject(refusal(error)));
   const done = (): void => undefined;
   lastInLine = output.then(done, done);

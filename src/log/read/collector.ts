@@ -136,7 +136,8 @@ export class Collector {
     const { chunkBaseOffset: baseOffset, chunkCount: count } = commands;
     const end = start + commands.chunkDataBytes;
     const { chunkBlockBytes } = this.#tuning;
-    const isAllWanted = walk.offset === baseOffset && count <= walk.records && end - start <= walk.bytes;
+    const isAllWanted =
+      walk.offset === baseOffset && count <= walk.records && end - start <= walk.bytes;
     const isLarge = walk.mayCutChunks && !isAllWanted && end - start > 2 * chunkBlockBytes;
     const known = isLarge ? this.blocks.find(segment.sequence, position, key) : undefined;
     const isKnown = known !== undefined && known.offsets[0] === baseOffset;

@@ -18,7 +18,7 @@ const MIB = 1 << 20;
 const RUNTIME_BYTES = 128 * MIB;
 const HTTP_THREAD_BYTES = 12 * MIB;
 /** Eight disk reads of 1.5 MiB, the pools of their buffers, and 5 MiB for the blocks of compressed files. */
-const READ_BUFFER_BYTES = 39 * MIB;
+const READ_BUFFER_BYTES = 44 * MIB;
 /** Two million held and one million foreseen messages of 100 bytes. */
 const QUEUE_BYTES = 300_000_000;
 /** 200,000 pairs of idempotent producer and partition, in a buffer that doubles, with their hash table. */

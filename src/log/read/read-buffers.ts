@@ -44,8 +44,8 @@ export class ReadBuffers {
       pool(tuning.sparsePieceBytes, tuning.sparseBuffersKept),
       // Reads of large record batches are rounded to whole blocks at both ends, so leave space for two more blocks.
       pool(tuning.readPieceBytes + 2 * tuning.chunkBlockBytes, tuning.readBuffersKept),
-      // The first read of a batch that fills an entry loads all of it, for its checksum.
-      pool(tuning.readBudgetBytes + 2 * tuning.chunkBlockBytes, tuning.diskReadsMax),
+      // The first read of a batch that fills an entry loads all of it, for its checksum. Results hold their buffers for a turn more.
+      pool(tuning.readBudgetBytes + 2 * tuning.chunkBlockBytes, 1.5 * tuning.diskReadsMax),
     ];
   }
 

@@ -107,7 +107,9 @@ export function skipAhead(walk: Walk, tuning: LogTuning): void {
   if (position <= walk.position && walk.strideBytes > 0) return;
   walk.position = Math.max(walk.position, position);
   const { readPieceBytes, sparsePieceBytes, sparseShare } = tuning;
-  const isSparse = (segment.index.range(key)?.bytes ?? 0) * sparseShare < segment.position;
+  const { bytes = 0, chunks = 0 } = segment.index.range(key) ?? {};
+  // Of batches that are larger than a piece, too, the first read can use only the header of an entry.
+  const isSparse = bytes * sparseShare < segment.position || bytes > chunks * readPieceBytes;
   walk.strideBytes = isSparse ? Math.min(sparsePieceBytes, readPieceBytes) : readPieceBytes;
   walk.wholeBytesMax = walk.strideBytes;
 }

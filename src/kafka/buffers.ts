@@ -2,6 +2,7 @@
 // longer than all the work on the bytes.
 
 import { limits } from "../config/mod.ts";
+import { free } from "../lib/bytes.ts";
 import { POOLED_BYTES_MIN } from "./tuning.ts";
 
 /** Idle buffers. One that is never given back is simply garbage. */
@@ -60,8 +61,3 @@ class Buffers {
 
 /** The buffers of all Kafka connections of the process. */
 export const buffers = new Buffers();
-
-/** Frees the whole buffer of large bytes, which nothing else may use. Left to the garbage collector, hundreds of megabytes pile up. */
-export function free(bytes: Uint8Array): void {
-  if (bytes.length >= POOLED_BYTES_MIN) (bytes.buffer as ArrayBuffer).transfer(0);
-}

@@ -1,6 +1,7 @@
 // Cuts the bytes of a connection into frames: a length of 32 bits, then a request.
 
-import { buffers, free } from "./buffers.ts";
+import { free } from "../lib/bytes.ts";
+import { buffers } from "./buffers.ts";
 import { int32At, type WireReader } from "./wire/reader.ts";
 
 const NO_BYTES = Buffer.alloc(0);

@@ -2,6 +2,7 @@
 // others, and each batch is judged by itself.
 
 import { limits } from "../config/mod.ts";
+import { free } from "../lib/bytes.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { emptyEncodedBatch } from "../model/produce.ts";
 import { isName } from "../topics/mod.ts";
@@ -9,7 +10,6 @@ import { ANSWERS_ITSELF, api, type ConnectionCall, mayUse } from "./api.ts";
 import { type BatchHeader, BatchReader, memoryOf, readHeader } from "./batches/batch-reader.ts";
 import { AT, BatchRefused } from "./batches/layout.ts";
 import { unpack } from "./batches/unpack.ts";
-import { free } from "./buffers.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { storedCodec } from "./compression.ts";
 import { inTime } from "./groups/shared.ts";

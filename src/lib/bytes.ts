@@ -142,3 +142,11 @@ export class ByteWriter {
     this.#view.setUint32(at, value, true);
   }
 }
+
+/** Smaller buffers may share their memory, and are not worth freeing. */
+const FREED_BYTES_MIN = 32_768;
+
+/** Frees the whole buffer of large bytes, which nothing else may use. Left to the garbage collector, hundreds of megabytes pile up. */
+export function free(bytes: Uint8Array): void {
+  if (bytes.length >= FREED_BYTES_MIN) (bytes.buffer as ArrayBuffer).transfer(0);
+}

@@ -2,9 +2,8 @@
 
 import { promisify } from "node:util";
 import { gzip, gzipSync } from "node:zlib";
-import { viewOf } from "../../lib/bytes.ts";
+import { free, viewOf } from "../../lib/bytes.ts";
 import { CODEC } from "../../model/record.ts";
-import { free } from "../buffers.ts";
 import { Pace } from "../steps.ts";
 import { int32At } from "../wire/reader.ts";
 import { memoryOf } from "./batch-reader.ts";

@@ -1,5 +1,6 @@
 // The jobs that compress a sealed segment or an archive. They build a temporary file, which a start removes.
 
+import { free } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { compressFrame } from "../../lib/zstandard.ts";
 import { damaged, FileError, type Files } from "../disk.ts";
@@ -51,12 +52,15 @@ export function compressBlocks(
   }
   const stored = store(files, position, Buffer.concat(blocks.map(({ frame }) => frame)));
   let at = 0;
-  return blocks.map(({ plain, frame: { length }, checksum }) => {
+  const rows = blocks.map(({ plain, frame: { length }, checksum }) => {
     const restored = decodeBlock(stored.subarray(at, at + length), checksum);
     if (restored === undefined || Buffer.compare(restored, plain) !== 0) throw notStored();
+    free(restored);
     at += length;
     return { bytes: length, checksum };
   });
+  free(source);
+  return rows;
 }
 
 /** Runs a `finish_blocks` job. After a crash in it, the plain file exists, or the compressed one is complete, or both. */

@@ -1,6 +1,7 @@
 // A view of a data directory in which each compressed segment or archive has its plain name, size and bytes. The plain file
 // counts while it exists. It is removed only after the compressed one is durable, so a reader that misses it finds the other.
 
+import { free } from "../../lib/bytes.ts";
 import {
   damaged,
   FileError,
@@ -104,7 +105,9 @@ export class PlainFiles implements Files {
       if (last.plain === undefined || last.block !== block) {
         const frame = new Uint8Array(table.start(block + 1) - table.start(block));
         this.#files.read(compressedName(name), table.start(block), frame);
-        last.plain = table.decode(name, block, frame);
+        const plain = table.decode(name, block, frame);
+        if (last.plain !== undefined) free(last.plain);
+        last.plain = plain;
         last.block = block;
       }
       table.copy(block, last.plain, position, into);

@@ -1,6 +1,7 @@
 // A view of a disk in which each compressed segment or archive has its plain name and bytes, for the serving thread.
 // Plain files pass through untouched. Tables and decompressed blocks share one cache.
 
+import { free } from "../../lib/bytes.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import {
   type Disk,
@@ -151,9 +152,9 @@ export class PlainDisk implements Disk {
           const frame = buffer.subarray(table.start(block) - from, table.start(block + 1) - from);
           plain = table.decode(file.name, block, frame);
           this.decompressedBlocks += 1;
-          this.#keep(key, plain);
         }
         table.copy(block, plain, position, into);
+        this.#keep(key, plain);
       }
     } finally {
       if (frames !== undefined && this.#buffers.length < this.#tuning.diskReadsMax)
@@ -200,10 +201,11 @@ export class PlainDisk implements Disk {
   }
 
   #evictTo(bytes: number): void {
-    for (const [key, { byteLength }] of this.#cache) {
+    for (const [key, value] of this.#cache) {
       if (this.#cacheBytes <= bytes) return;
       this.#cache.delete(key);
-      this.#cacheBytes -= byteLength;
+      this.#cacheBytes -= value.byteLength;
+      if (value instanceof Uint8Array) free(value);
     }
   }
 }

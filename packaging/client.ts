@@ -21,7 +21,7 @@ The client library of Ayder, for Node 20, Bun and browsers. It has no dependenci
     const ayder = new Ayder({ nodes: ["http://localhost:1109"], token: "dev" });
     await ayder.produce("orders", { item: "pen" });
 
-Every node serves the manual at \`/docs/concepts/client\`.
+Every node serves the manual at \`/docs/concepts/javascript\`.
 `;
 
 /** The declarations of both forms. The reference supplies `Error.cause` to projects whose `lib` is older than ES2022. */

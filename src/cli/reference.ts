@@ -13,7 +13,7 @@ Commands print colours and progress only on a terminal. \`NO_COLOR\` turns colou
 On a terminal, client commands and error messages show control characters as escapes such as \`\\u001b\`, also with \`--raw\`. Pipes and files get the exact bytes.
 Words of a fixed list may have any letter case. A switch may have a value: \`true\`, \`false\`, \`yes\` or \`no\`, as in \`--dry-run=no\`. Words after \`--\` are not options.
 The address of a node in \`--url\` may have a path, for a proxy that serves the node there.
-All exit statuses are listed in \`docs/operating/deploy.md\` in the repository.
+[Exit statuses](exit-statuses.md) lists all of them.
 
 \`ayder docs command-line\` generates this page from the table of commands.
 `;

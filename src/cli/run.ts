@@ -1,10 +1,9 @@
 // Runs any CLI command other than the server.
 
-import { basename } from "node:path";
 import { type ConfigInput, describeConfig, describeSettings } from "../config/mod.ts";
 import { assert, assertNever } from "../lib/assert.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
-import { MANUAL } from "../manual/mod.ts";
+import { PAGES_BY_NAME } from "../manual/mod.ts";
 import { backup, verify } from "./backup.ts";
 import { bench } from "./bench.ts";
 import { certs } from "./certs.ts";
@@ -204,7 +203,7 @@ function docs(
   { values, words: [name = "configuration"] }: Given<"docs">,
   { print, isTerminal }: Voice,
 ): number {
-  const markdown = MANUAL.find(({ path }) => basename(path) === name)?.markdown ?? "";
+  const markdown = PAGES_BY_NAME.get(name)?.markdown ?? "";
   const { text, facts } = GENERATED[name] ?? {
     text: () => markdown,
     facts: () => ({ text: markdown }),

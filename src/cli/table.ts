@@ -1,7 +1,6 @@
 // The table of CLI commands and their options. Argument parsing, help, shell completion and the reference page all use it.
 
-import { basename } from "node:path";
-import { MANUAL } from "../manual/mod.ts";
+import { PAGES_BY_NAME } from "../manual/mod.ts";
 import { CA_OPTION, CLIENT_COMMANDS, JSON_OPTION, TOKEN_OPTION } from "./client/table.ts";
 import type { CommandFacts, Option } from "./option.ts";
 
@@ -158,7 +157,7 @@ export const COMMANDS = {
     summary:
       "Write a topic as Parquet files, or print the records of a data directory as JSON lines.",
     details:
-      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs bucket). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing.",
+      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs export). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing.",
     arguments: [{ ...URL_ARGUMENT, isOptional: true }],
     options: {
       data: { summary: "The data directory.", value: "DIR", completes: "directory" },
@@ -356,7 +355,7 @@ export const COMMANDS = {
         name: "page",
         summary: "The page to print. Default: configuration.",
         isOptional: true,
-        choices: MANUAL.map(({ path }) => basename(path)),
+        choices: [...PAGES_BY_NAME.keys()],
       },
     ],
     options: { json: JSON_OPTION },

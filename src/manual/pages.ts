@@ -1,8 +1,8 @@
 // The pages of the documentation, embedded in the program: nodes serve them as HTML, so that the links in error replies work
 // without internet access, and `ayder docs` prints them.
 
-import clientText from "../../docs/concepts/client.md" with { type: "text" };
-import clientsText from "../../docs/concepts/clients.md" with { type: "text" };
+import javascriptText from "../../docs/concepts/javascript.md" with { type: "text" };
+import languagesText from "../../docs/concepts/other-languages.md" with { type: "text" };
 import comparisonText from "../../docs/concepts/comparison.md" with { type: "text" };
 import durabilityText from "../../docs/concepts/durability.md" with { type: "text" };
 import enginesText from "../../docs/concepts/engines.md" with { type: "text" };
@@ -13,7 +13,7 @@ import movingText from "../../docs/concepts/moving.md" with { type: "text" };
 import performanceText from "../../docs/concepts/performance.md" with { type: "text" };
 import queuesText from "../../docs/concepts/queues.md" with { type: "text" };
 import sqlText from "../../docs/concepts/sql.md" with { type: "text" };
-import streamsText from "../../docs/concepts/streams.md" with { type: "text" };
+import queriesText from "../../docs/concepts/queries.md" with { type: "text" };
 import testingText from "../../docs/concepts/testing.md" with { type: "text" };
 import topicsText from "../../docs/concepts/topics.md" with { type: "text" };
 import transactionsText from "../../docs/concepts/transactions.md" with { type: "text" };
@@ -23,7 +23,9 @@ import backupText from "../../docs/operating/backup.md" with { type: "text" };
 import bucketText from "../../docs/operating/bucket.md" with { type: "text" };
 import clocksText from "../../docs/operating/clocks.md" with { type: "text" };
 import clusterText from "../../docs/operating/cluster.md" with { type: "text" };
-import consoleText from "../../docs/operating/console.md" with { type: "text" };
+import exportText from "../../docs/concepts/export.md" with { type: "text" };
+import exitsText from "../../docs/reference/exit-statuses.md" with { type: "text" };
+import glossaryText from "../../docs/reference/glossary.md" with { type: "text" };
 import deployText from "../../docs/operating/deploy.md" with { type: "text" };
 import monitoringText from "../../docs/operating/monitoring.md" with { type: "text" };
 import proveText from "../../docs/operating/prove.md" with { type: "text" };
@@ -54,10 +56,10 @@ export const MANUAL: readonly Page[] = [
   { path: "concepts/start", title: "Start", file: "docs/start.md", markdown: startText },
   { path: "concepts/how-to", title: "How do I …?", file: "docs/how-to.md", markdown: howToText },
   {
-    path: "concepts/client",
-    title: "The client library",
-    file: "docs/concepts/client.md",
-    markdown: clientText,
+    path: "concepts/javascript",
+    title: "The JavaScript client",
+    file: "docs/concepts/javascript.md",
+    markdown: javascriptText,
   },
   {
     path: "concepts/testing",
@@ -66,10 +68,10 @@ export const MANUAL: readonly Page[] = [
     markdown: testingText,
   },
   {
-    path: "concepts/clients",
-    title: "Clients",
-    file: "docs/concepts/clients.md",
-    markdown: clientsText,
+    path: "concepts/other-languages",
+    title: "Other languages",
+    file: "docs/concepts/other-languages.md",
+    markdown: languagesText,
   },
   {
     path: "concepts/kafka",
@@ -115,7 +117,7 @@ export const MANUAL: readonly Page[] = [
   },
   {
     path: "concepts/queues",
-    title: "Background jobs",
+    title: "Work queues",
     file: "docs/concepts/queues.md",
     markdown: queuesText,
   },
@@ -126,10 +128,10 @@ export const MANUAL: readonly Page[] = [
     markdown: webhooksText,
   },
   {
-    path: "concepts/streams",
+    path: "concepts/queries",
     title: "Queries and joins",
-    file: "docs/concepts/streams.md",
-    markdown: streamsText,
+    file: "docs/concepts/queries.md",
+    markdown: queriesText,
   },
   {
     path: "concepts/sql",
@@ -143,6 +145,7 @@ export const MANUAL: readonly Page[] = [
     file: "docs/concepts/import.md",
     markdown: importText,
   },
+  { path: "concepts/export", title: "Export as Parquet", file: "docs/concepts/export.md", markdown: exportText },
   {
     path: "concepts/performance",
     title: "Benchmarks",
@@ -161,12 +164,6 @@ export const MANUAL: readonly Page[] = [
     title: "Deployment",
     file: "docs/operating/deploy.md",
     markdown: deployText,
-  },
-  {
-    path: "operating/console",
-    title: "The console",
-    file: "docs/operating/console.md",
-    markdown: consoleText,
   },
   {
     path: "operating/cluster",
@@ -213,7 +210,7 @@ export const MANUAL: readonly Page[] = [
   },
   {
     path: "operating/bucket",
-    title: "Backups and history in a bucket",
+    title: "Buckets and tiered storage",
     file: "docs/operating/bucket.md",
     markdown: bucketText,
   },
@@ -266,4 +263,23 @@ export const MANUAL: readonly Page[] = [
     file: "docs/reference/metrics.md",
     markdown: metricsText,
   },
+  { path: "reference/exit-statuses", title: "Exit statuses", file: "docs/reference/exit-statuses.md", markdown: exitsText },
+  { path: "reference/glossary", title: "Glossary", file: "docs/reference/glossary.md", markdown: glossaryText },
 ];
+
+/** Former paths of pages, which replies of earlier releases and bookmarks have, and where each page is. */
+export const MOVED: ReadonlyMap<string, string> = new Map([
+  ["concepts/client", "concepts/javascript"],
+  ["concepts/clients", "concepts/other-languages"],
+  ["concepts/streams", "concepts/queries"],
+  ["operating/console", "operating/monitoring"],
+]);
+
+/** The pages by the names that `ayder docs` takes, former names included. */
+export const PAGES_BY_NAME: ReadonlyMap<string, Page> = new Map(
+  MANUAL.flatMap((page) =>
+    [page.path, ...MOVED.keys().filter((former) => MOVED.get(former) === page.path)].map(
+      (path) => [path.slice(path.indexOf("/") + 1), page] as const,
+    ),
+  ),
+);

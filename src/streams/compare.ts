@@ -1,4 +1,4 @@
-// Defines how values compare, for filters, joins, groups and aggregates. docs/concepts/streams.md has a table of
+// Defines how values compare, for filters, joins, groups and aggregates. docs/concepts/queries.md has a table of
 // the cases, and test/unit/streams/compare.test.ts checks them.
 
 import { Decimal, exactNumber, NUMBER_CHARS_MAX, type Numeric } from "../lib/decimal.ts";

@@ -7,7 +7,7 @@ import { testDirectory } from "../support/disk/test-directory.ts";
 import { freePorts } from "../support/process/network.ts";
 import { startNode } from "../support/process/node.ts";
 
-const PAGE = join(import.meta.dir, "../../docs/concepts/clients.md");
+const PAGE = join(import.meta.dir, "../../docs/concepts/other-languages.md");
 const RECORDS = 200;
 
 interface Language {

@@ -22,18 +22,23 @@ const TOOL_PREFIX = {
 
 type Architecture = keyof typeof TOOL_PREFIX;
 
-/** The platforms for which an executable can be built. The musl binaries need `libstdc++` on the machine that runs them. */
+/** The platforms for which an executable can be built. The musl binaries need `libstdc++` on the machine that runs them.
+ * Those for macOS are development builds, without C libraries of ours. */
 const TARGETS = {
   "linux-x64": { bun: "bun-linux-x64", architecture: "x64" },
   "linux-arm64": { bun: "bun-linux-arm64", architecture: "arm64" },
   "linux-x64-musl": { bun: "bun-linux-x64-musl", architecture: "x64" },
   "linux-arm64-musl": { bun: "bun-linux-arm64-musl", architecture: "arm64" },
+  "darwin-x64": { bun: "bun-darwin-x64", architecture: "x64" },
+  "darwin-arm64": { bun: "bun-darwin-arm64", architecture: "arm64" },
 } as const satisfies Record<string, { bun: Bun.Build.CompileTarget; architecture: Architecture }>;
 
 type TargetName = keyof typeof TARGETS;
 
 /** The names of all build targets. */
 export const TARGET_NAMES = Object.keys(TARGETS) as readonly TargetName[];
+
+const isLinux = (target: TargetName): boolean => target.startsWith("linux");
 
 const ROOT = import.meta.dir;
 const DIST = join(ROOT, "dist");
@@ -81,7 +86,7 @@ export async function compile(options: {
   readonly outfile: string;
 }): Promise<void> {
   const { entry, target, library, outfile } = options;
-  const crc32cPath = await buildCrc32c(TARGETS[target].architecture);
+  const crc32cPath = isLinux(target) ? await buildCrc32c(TARGETS[target].architecture) : undefined;
   const paths = { liburingPath: library, crc32cPath };
   await Bun.build({
     ...(await bundleOptions(entry, target)),
@@ -231,7 +236,8 @@ async function fetchLiburing(work: string): Promise<string> {
 /** The target of the machine that builds. */
 export function hostTarget(): TargetName {
   const musl = existsSync("/etc/alpine-release") ? "-musl" : "";
-  return `linux-${process.arch === "arm64" ? "arm64" : "x64"}${musl}`;
+  const architecture = process.arch === "arm64" ? "arm64" : "x64";
+  return process.platform === "darwin" ? `darwin-${architecture}` : `linux-${architecture}${musl}`;
 }
 
 /** Reads the build targets from the command line. */
@@ -269,7 +275,7 @@ export async function writeChecksums(directory: string, names: readonly string[]
 export async function build(targets: readonly TargetName[]): Promise<void> {
   for (const target of targets) {
     const started = performance.now();
-    const library = await findLiburing(TARGETS[target].architecture);
+    const library = isLinux(target) ? await findLiburing(TARGETS[target].architecture) : undefined;
     const outfile = join(DIST, `ayder-${target}`);
     await compile({ entry: join(ROOT, "src/main.ts"), target, library, outfile });
     const bytes = Bun.file(outfile).size;

@@ -15,14 +15,19 @@ fail() {
 
 # Prints the target of this machine, as in the names of the executables.
 target() {
-  [ "$(uname -s)" = Linux ] || fail "it runs on Linux, and this is $(uname -s). Use Docker instead"
+  case $(uname -s) in
+  Linux | Darwin) ;;
+  *) fail "it runs on Linux and macOS, and this is $(uname -s). On Windows, use WSL 2" ;;
+  esac
   case $(uname -m) in
   x86_64 | amd64) architecture=x64 ;;
   aarch64 | arm64) architecture=arm64 ;;
   *) fail "there is no executable for the architecture $(uname -m)" ;;
   esac
+  if [ "$(uname -s)" = Darwin ]; then
+    echo "darwin-$architecture"
   # Only glibc knows this variable. Looking for musl's files is unreliable: glibc systems can have them, too.
-  if getconf GNU_LIBC_VERSION >/dev/null 2>&1; then
+  elif getconf GNU_LIBC_VERSION >/dev/null 2>&1; then
     echo "linux-$architecture"
   elif ls /lib/ld-musl-* >/dev/null 2>&1; then
     echo "linux-$architecture-musl"
@@ -64,7 +69,8 @@ main() {
   [ -n "$sum" ] || fail "the release has no $name"
   echo "Downloading $name"
   fetch "$name" "$work/ayder"
-  [ "$(sha256sum "$work/ayder" | cut -d ' ' -f 1)" = "$sum" ] ||
+  # Older versions of macOS have only shasum.
+  [ "$({ sha256sum "$work/ayder" 2>/dev/null || shasum -a 256 "$work/ayder"; } | cut -d ' ' -f 1)" = "$sum" ] ||
     fail "the checksum of $name is wrong. Nothing was installed"
   chmod 755 "$work/ayder"
   version=$("$work/ayder" version) || case $name in

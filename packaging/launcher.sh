@@ -17,18 +17,22 @@ locate() {
   readlink -f "$directory/node_modules/$2"
 }
 
-[ "$(uname -s)" = Linux ] || fail "it runs on Linux, and this is $(uname -s). Use Docker instead"
+case $(uname -s) in
+Linux) system=linux ;;
+Darwin) system=darwin ;;
+*) fail "it runs on Linux and macOS, and this is $(uname -s). On Windows, use WSL 2" ;;
+esac
 self=$(readlink -f "$0")
 here=${self%/*}
 bun=$(locate "$here" bun/bin/bun.exe) || fail "the package bun is missing. Install Ayder again"
 
-case $(head -c 4 "$bun") in
-?ELF) ;;
+case $(od -An -tx1 -N4 "$bun" | tr -d ' ') in
+7f454c46 | cffaedfe) ;; # ELF, Mach-O
 *)
   # Install scripts were disabled: the executable is still in the package for this platform.
   case $(uname -m) in
-  aarch64 | arm64) platform=linux-aarch64 ;;
-  *) platform=linux-x64 ;;
+  aarch64 | arm64) platform=$system-aarch64 ;;
+  *) platform=$system-x64 ;;
   esac
   # Systems with glibc can have musl's loader, too.
   if ! getconf GNU_LIBC_VERSION >/dev/null 2>&1 && ls /lib/ld-musl-* >/dev/null 2>&1 &&

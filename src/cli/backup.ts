@@ -1,17 +1,9 @@
 // `ayder backup <from> <file>` takes a backup of a node or of a data directory. It writes to a temporary file, which is
 // renamed to `<file>` only once the backup is complete and verified. `ayder verify <file>` checks an existing backup.
 
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  ftruncateSync,
-  openSync,
-  renameSync,
-  rmSync,
-} from "node:fs";
+import { closeSync, existsSync, ftruncateSync, openSync, renameSync, rmSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { attempt, lockDirectory, writeFully } from "../io/mod.ts";
+import { attempt, lockDirectory, platform, writeFully } from "../io/mod.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import {
   type BackupHead,
@@ -117,7 +109,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
     const found = typeof source === "string" ? verifyWritten() : await fromNode(source);
     const isReplaced = existsSync(file);
     attempt(`write ${file}`, () => {
-      fsyncSync(descriptor);
+      platform.sync(descriptor);
       renameSync(partial, file);
     });
     if (isReplaced && !json && voice.isTerminal) voice.print(`Replaced the earlier file ${file}`);

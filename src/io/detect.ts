@@ -31,8 +31,11 @@ export async function openDisk(
   directory: string,
   options: { readonly prefer?: "uring" | "worker" | undefined } = {},
 ): Promise<OpenedDisk> {
-  if (options.prefer === "worker") {
-    const reason = "The configuration selects the worker disk";
+  const isLinux = process.platform === "linux";
+  if (options.prefer === "worker" || !isLinux) {
+    const reason = isLinux
+      ? "The configuration selects the worker disk"
+      : "Only Linux has io_uring";
     return {
       disk: new WorkerDisk(directory),
       reason,

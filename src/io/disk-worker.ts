@@ -2,13 +2,13 @@
 // not used. Between jobs it is the watchdog of the serving thread's event loop: a separate watchdog thread would take 4
 // MiB. This file is the thread's entry point: `worker-client.ts` starts it, and no file imports it.
 
-import { fdatasyncSync } from "node:fs";
 import { assertNever } from "../lib/assert.ts";
 import { yieldToOthers } from "../lib/thread-priority.ts";
 import { FileError, type JobResult, runJob } from "../log/mod.ts";
 import { asFileError, attempt } from "./file-errors.ts";
 import { NodeFiles, writeFully } from "./files.ts";
 import { watchLoop } from "./loop-watch.ts";
+import { platform } from "./platform.ts";
 import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
 declare const self: Worker;
@@ -49,7 +49,7 @@ function append(order: Extract<ToWorker, { kind: "append" }>): undefined {
   attempt(`write ${end - start} bytes at ${position} of ${name}`, () =>
     writeFully(descriptor, bytes, start, end, position),
   );
-  attempt(`sync ${name}`, () => fdatasyncSync(descriptor));
+  attempt(`sync ${name}`, () => platform.syncData(descriptor));
 }
 
 function job(order: Extract<ToWorker, { kind: "job" }>): JobResult {

@@ -264,6 +264,8 @@ function load(): Libc {
 }
 
 function openFirst() {
+  // Elsewhere the loader would look for these names in the working directory.
+  if (process.platform !== "linux") throw new Error("Cannot load libc: this is not Linux");
   const reasons: string[] = [];
   for (const name of LIBRARY_NAMES) {
     try {

@@ -4,7 +4,6 @@
 import {
   closeSync,
   existsSync,
-  fsyncSync,
   ftruncateSync,
   mkdirSync,
   readdirSync,
@@ -21,6 +20,7 @@ import { FileError, type Files } from "../log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
+import { platform } from "./platform.ts";
 
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
 export const LOCK_NAME = "lock";
@@ -142,10 +142,10 @@ export class NodeFiles implements Files {
     attempt(`sync ${name}`, () => {
       const descriptor = this.#unsynced.get(name);
       if (descriptor === undefined) {
-        this.#with(name, "r+", fsyncSync);
+        this.#with(name, "r+", platform.sync);
         return;
       }
-      fsyncSync(descriptor);
+      platform.sync(descriptor);
       this.#forget(name);
     });
   }
@@ -198,7 +198,7 @@ export class NodeFiles implements Files {
         const bytes = new Uint8Array(RANDOM_BYTES_MAX);
         for (let at = 0; at < ROOM_BYTES; at += bytes.length)
           writeSync(descriptor, crypto.getRandomValues(bytes));
-        fsyncSync(descriptor);
+        platform.sync(descriptor);
       } finally {
         closeSync(descriptor);
       }
@@ -289,7 +289,7 @@ function readFully(descriptor: number, into: Uint8Array, position: number): numb
 function syncDirectoryAt(path: string): void {
   const descriptor = openDescriptor(path, "r");
   try {
-    fsyncSync(descriptor);
+    platform.sync(descriptor);
   } finally {
     closeSync(descriptor);
   }

@@ -11,9 +11,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { FatalError } from "../lib/fatal.ts";
-import { type Libc, loadLibc } from "./ffi-libc.ts";
 import { asFileError, errnoName } from "./file-errors.ts";
 import { DIRECTORY_MODE, LOCK_NAME } from "./files.ts";
+import { type Platform, platform } from "./platform.ts";
 
 /** The error number with which flock(2) reports that another open file holds the lock. */
 const EWOULDBLOCK = 11;
@@ -40,7 +40,7 @@ export interface DirectoryLock {
  * @param load For tests: returns libc, or throws where it cannot be called.
  * @throws FatalError `data_locked` when another process holds the lock, `data_unusable` when the directory cannot be created or locked.
  */
-export function lockDirectory(directory: string, load: () => Libc = loadLibc): DirectoryLock {
+export function lockDirectory(directory: string, load = platform.locks): DirectoryLock {
   let descriptor: number;
   try {
     mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
@@ -73,9 +73,9 @@ function note(descriptor: number): void {
   }
 }
 
-function take(directory: string, descriptor: number, load: () => Libc): "flock" | "pid" {
+function take(directory: string, descriptor: number, load: Platform["locks"]): "flock" | "pid" {
   const holder = readFileSync(join(directory, LOCK_NAME), "utf8").trim();
-  let libc: Libc;
+  let libc: ReturnType<typeof load>;
   try {
     libc = load();
   } catch {

@@ -49,6 +49,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
     "A burst of connections took all file descriptors: closed those that were not accepted yet",
   disconnected_from: "A connection from a peer was closed",
   disconnected_to: "A connection to a peer was closed",
+  development_build:
+    "The macOS build is for development only: its makers have not run it on a Mac. Use Linux for data that matters",
   disk: "Chose the I/O backend for the log",
   disk_full: "The disk is nearly full: refusing new records",
   disk_has_space: "The disk has enough free space again",

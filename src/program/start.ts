@@ -47,6 +47,7 @@ export async function startNode(
   // Install signal handlers first: the kernel ignores signals without a handler for the first process of a container.
   const signals = handleSignals(config, logger);
   logger.info("starting", { version, commit, data: config.dataDir, pid: process.pid });
+  if (process.platform === "darwin") logger.warn("development_build");
   for (const { level, event, fields } of notices) logger[level](event, fields);
 
   const insecure = config.cluster && insecureReason(config.cluster);

@@ -1,16 +1,8 @@
 // Where an export puts its files: a directory, or a folder of a bucket.
 
-import {
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { attempt } from "../../io/mod.ts";
+import { attempt, platform } from "../../io/mod.ts";
 import { FatalError } from "../../lib/fatal.ts";
 import { openBucket } from "../../s3/mod.ts";
 
@@ -83,7 +75,7 @@ function inDirectory(root: string): Destination {
 function sync(path: string): void {
   const descriptor = openSync(path, "r");
   try {
-    fsyncSync(descriptor);
+    platform.sync(descriptor);
   } finally {
     closeSync(descriptor);
   }

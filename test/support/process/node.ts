@@ -82,7 +82,7 @@ export const SMALL_SEGMENTS: Readonly<Record<string, string>> = {
 export const program: readonly string[] = (() => {
   const { AYDER_BINARY: chosen } = process.env;
   if (chosen !== undefined && chosen !== "") return [chosen];
-  const built = join(ROOT, `dist/ayder-linux-${process.arch}`);
+  const built = join(ROOT, `dist/ayder-${process.platform}-${process.arch}`);
   return existsSync(built) ? [built] : [process.execPath, join(ROOT, "src/main.ts")];
 })();
 

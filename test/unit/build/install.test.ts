@@ -44,6 +44,7 @@ test.if(hasTools("curl")).each([
   ["x86_64", MUSL, "ayder-linux-x64-musl"],
   ["aarch64", GLIBC, "ayder-linux-arm64"],
   ["arm64", MUSL, "ayder-linux-arm64-musl"],
+  ["arm64", { getconf: "exit 1" }, "ayder-darwin-arm64"],
 ])("on a machine with %s and %o, the script installs %s", async (processor, libc, name) => {
   const base = await release();
   const files = Bun.serve({
@@ -52,7 +53,7 @@ test.if(hasTools("curl")).each([
     fetch: ({ url }) => new Response(Bun.file(join(base, new URL(url).pathname))),
   });
   const to = join(testDirectory(), "bin");
-  const uname = `[ "$1" = -s ] && echo Linux || echo ${processor}`;
+  const uname = `[ "$1" = -s ] && echo ${name.includes("darwin") ? "Darwin" : "Linux"} || echo ${processor}`;
 
   const { status, text } = await install(files.url.href, to, { ...libc, uname });
   await files.stop(true);

@@ -11,4 +11,10 @@ for option in port data http config log_level curl; do
 done
 
 sh packaging/setup.sh
+# Programs in the clone import `ayder/client` from this folder.
+built=dist/client/node.js
+if [ ! -f $built ] || [ -n "$(find src -type f -newer $built)" ]; then
+  node_modules/.bin/bun -e 'await (await import("./packaging/client.ts")).buildClient("dist/client")' ||
+    echo "Cannot build the client library. The node starts without it." >&2
+fi
 exec node_modules/.bin/bun src/main.ts "$@"

@@ -1,8 +1,10 @@
 // Checks the project's structure: imports between modules, purity, file comments, docstrings, paths in documents, file names.
 
 import { describe, expect, test } from "bun:test";
+import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import ts from "typescript5";
+import { anchor } from "../src/manual/anchor.ts";
 import { ERROR_CODES } from "../src/model/errors.ts";
 
 /** The pure modules (layers 1 and 2 of ARCHITECTURE.md), which must not read a clock, use random numbers, do I/O or wait. */
@@ -282,14 +284,20 @@ describe("documents", () => {
     expect(wrong).toEqual([]);
   });
 
-  test("every relative link of a document leads somewhere", async () => {
+  test("every link of a document is relative, and its file and anchor exist", async () => {
+    const htmlOf = async (path: string): Promise<string> => Bun.markdown.html(await textOf(path));
+    const anchorsOf = async (path: string): Promise<string[]> =>
+      [...(await htmlOf(path)).matchAll(/<h\d>(.*?)<\/h\d>|<a id="(.*?)"/g)].map(
+        ([, heading = "", id]) => id ?? anchor(heading.replace(/&\w+;/g, "")),
+      );
     const wrong: string[] = [];
     for (const document of documents) {
-      for (const [, link = ""] of (await textOf(document)).matchAll(
-        /\]\((?!https?:|#|\/)([^)#\s]+)[^)]*\)/g,
-      )) {
-        const path = normalize(join(dirname(document), link)).replace(/\/$/, "");
-        if (!tracked.some((file) => file === path || file.startsWith(`${path}/`)))
+      const links = (await htmlOf(document)).matchAll(/<(?:a href|img src)="(?!\w+:)(.*?)"/g);
+      for (const [, link = ""] of links) {
+        const [target = "", fragment] = link.split("#");
+        const path = target === "" ? document : join(dirname(document), target).replace(/\/$/, "");
+        const isThere = !link.startsWith("/") && existsSync(path);
+        if (!isThere || (fragment !== undefined && !(await anchorsOf(path)).includes(fragment)))
           wrong.push(`${document}: ${link}`);
       }
     }

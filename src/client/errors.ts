@@ -42,6 +42,11 @@ export class AyderError extends Error {
   }
 
   /** Whether the same call may soon succeed. */
+  get isRetriable(): boolean {
+    return this.isPassing;
+  }
+
+  /** The same as `isRetriable`. */
   get isPassing(): boolean {
     if (this.code === "unreachable") return !isUntrusted(this.cause);
     return [307, 308, 429, 502, 503, 504].includes(this.status);

@@ -1,19 +1,20 @@
 // The pages of the documentation, embedded in the program: nodes serve them as HTML, so that the links in error replies work
 // without internet access, and `ayder docs` prints them.
 
-import javascriptText from "../../docs/concepts/javascript.md" with { type: "text" };
-import languagesText from "../../docs/concepts/other-languages.md" with { type: "text" };
 import comparisonText from "../../docs/concepts/comparison.md" with { type: "text" };
 import durabilityText from "../../docs/concepts/durability.md" with { type: "text" };
 import enginesText from "../../docs/concepts/engines.md" with { type: "text" };
+import exportText from "../../docs/concepts/export.md" with { type: "text" };
 import importText from "../../docs/concepts/import.md" with { type: "text" };
+import javascriptText from "../../docs/concepts/javascript.md" with { type: "text" };
 import kafkaText from "../../docs/concepts/kafka.md" with { type: "text" };
 import keysText from "../../docs/concepts/keys.md" with { type: "text" };
 import movingText from "../../docs/concepts/moving.md" with { type: "text" };
+import languagesText from "../../docs/concepts/other-languages.md" with { type: "text" };
 import performanceText from "../../docs/concepts/performance.md" with { type: "text" };
+import queriesText from "../../docs/concepts/queries.md" with { type: "text" };
 import queuesText from "../../docs/concepts/queues.md" with { type: "text" };
 import sqlText from "../../docs/concepts/sql.md" with { type: "text" };
-import queriesText from "../../docs/concepts/queries.md" with { type: "text" };
 import testingText from "../../docs/concepts/testing.md" with { type: "text" };
 import topicsText from "../../docs/concepts/topics.md" with { type: "text" };
 import transactionsText from "../../docs/concepts/transactions.md" with { type: "text" };
@@ -23,9 +24,6 @@ import backupText from "../../docs/operating/backup.md" with { type: "text" };
 import bucketText from "../../docs/operating/bucket.md" with { type: "text" };
 import clocksText from "../../docs/operating/clocks.md" with { type: "text" };
 import clusterText from "../../docs/operating/cluster.md" with { type: "text" };
-import exportText from "../../docs/concepts/export.md" with { type: "text" };
-import exitsText from "../../docs/reference/exit-statuses.md" with { type: "text" };
-import glossaryText from "../../docs/reference/glossary.md" with { type: "text" };
 import deployText from "../../docs/operating/deploy.md" with { type: "text" };
 import monitoringText from "../../docs/operating/monitoring.md" with { type: "text" };
 import proveText from "../../docs/operating/prove.md" with { type: "text" };
@@ -37,6 +35,8 @@ import tlsText from "../../docs/operating/tls.md" with { type: "text" };
 import commandLineText from "../../docs/reference/command-line.md" with { type: "text" };
 import configurationText from "../../docs/reference/configuration.md" with { type: "text" };
 import errorsText from "../../docs/reference/errors.md" with { type: "text" };
+import exitsText from "../../docs/reference/exit-statuses.md" with { type: "text" };
+import glossaryText from "../../docs/reference/glossary.md" with { type: "text" };
 import httpText from "../../docs/reference/http.md" with { type: "text" };
 import requestsText from "../../docs/reference/kafka-requests.md" with { type: "text" };
 import metricsText from "../../docs/reference/metrics.md" with { type: "text" };
@@ -145,7 +145,12 @@ export const MANUAL: readonly Page[] = [
     file: "docs/concepts/import.md",
     markdown: importText,
   },
-  { path: "concepts/export", title: "Export as Parquet", file: "docs/concepts/export.md", markdown: exportText },
+  {
+    path: "concepts/export",
+    title: "Export as Parquet",
+    file: "docs/concepts/export.md",
+    markdown: exportText,
+  },
   {
     path: "concepts/performance",
     title: "Benchmarks",
@@ -263,8 +268,18 @@ export const MANUAL: readonly Page[] = [
     file: "docs/reference/metrics.md",
     markdown: metricsText,
   },
-  { path: "reference/exit-statuses", title: "Exit statuses", file: "docs/reference/exit-statuses.md", markdown: exitsText },
-  { path: "reference/glossary", title: "Glossary", file: "docs/reference/glossary.md", markdown: glossaryText },
+  {
+    path: "reference/exit-statuses",
+    title: "Exit statuses",
+    file: "docs/reference/exit-statuses.md",
+    markdown: exitsText,
+  },
+  {
+    path: "reference/glossary",
+    title: "Glossary",
+    file: "docs/reference/glossary.md",
+    markdown: glossaryText,
+  },
 ];
 
 /** Former paths of pages, which replies of earlier releases and bookmarks have, and where each page is. */

@@ -50,7 +50,9 @@ const expectUnusable = (
 ): Promise<void> => expectFailure(args, "data_unusable", says, wrapper);
 
 test("the documentation lists exactly the exit statuses of the program", async () => {
-  const document = await Bun.file(join(import.meta.dir, "../../docs/reference/exit-statuses.md")).text();
+  const document = await Bun.file(
+    join(import.meta.dir, "../../docs/reference/exit-statuses.md"),
+  ).text();
   const rows = [...document.matchAll(/^\| (\d+) \| `(\w+)` \|/gm)].map(
     ([, status, reason]) => [reason ?? "", Number(status)] as const,
   );

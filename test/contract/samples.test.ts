@@ -20,7 +20,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["STYLE.md", "assert(", "it is a line of the source code"],
   ["CONTRIBUTING.md", "npm test", "it runs all tests"],
   ["README.md", "npm test", "it runs all tests"],
-  ["README.md", "import { Ayder }", "test/client/package.test.ts runs it"],
+  ["README.md", "import { Ayder }", "test/client/readme.test.ts runs it"],
   ["docs/concepts/javascript.md", "", "test/client/package.test.ts runs the program"],
   ["docs/concepts/testing.md", "", "test/packaging/testing.test.ts runs the tests"],
   ["docs/concepts/engines.md", "", "the tests in test/kafka/java run the blocks"],

@@ -6,7 +6,7 @@ import uiScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" 
 import * as v from "valibot";
 import { CONSOLE } from "../../console/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
-import { indexPage, manualFile, page, searchPage } from "../../manual/mod.ts";
+import { indexPage, MOVED, manualFile, page, searchPage } from "../../manual/mod.ts";
 import { refuse } from "../../model/errors.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
 import { guarded, type Handler, type Outcome, type Route, type RouteDoc } from "../route.ts";
@@ -39,10 +39,12 @@ function policyOf(text: string): string {
   return `default-src 'none'; script-src 'self'${hashes.script}; style-src 'self'${hashes.style}; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'`;
 }
 
-const html = (text: string) =>
+const html = (text: string, location?: string) =>
   succeed(
     new Response(text, {
+      status: location === undefined ? 200 : 301,
       headers: {
+        ...(location !== undefined && { location }),
         "content-type": "text/html; charset=utf-8",
         "content-security-policy": policyOf(text),
         "x-content-type-options": "nosniff",
@@ -101,7 +103,11 @@ const docsPage: Handler = (call) => {
   const { section, page: name } = path.value;
   const file = section === "files" ? manualFile(name) : undefined;
   if (file !== undefined) return docsFile(file);
-  const text = page(`${section}/${name.replace(/\.md$/, "")}`);
+  const wanted = `${section}/${name.replace(/\.md$/, "")}`;
+  const moved = MOVED.get(wanted);
+  // Browsers keep the anchor across a redirect. The page is the body, for clients that follow none.
+  if (moved !== undefined) return html(page(moved) ?? "", `/docs/${moved}`);
+  const text = page(wanted);
   return text === undefined
     ? fail(refuse("not_found", "No page of the docs has this path"))
     : html(text);

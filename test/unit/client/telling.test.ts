@@ -140,6 +140,7 @@ test("an untrusted certificate is named and does not pass, but other nodes are t
   expect(await failure(bad.produce("t", 1))).toMatchObject({
     message: "No reply from https://b: unable to verify (UNABLE_TO_VERIFY_LEAF_SIGNATURE)",
     isPassing: false,
+    isRetriable: false,
     isOutcomeUnknown: false,
   });
   expect(await failure(bad.work("t", "q", () => undefined).done)).toMatchObject({
@@ -240,4 +241,14 @@ test("a token function that is of no use ends the call", async () => {
   expect((await write(() => Promise.reject(new Error("logged out")), 50))?.message).toContain(
     "logged out",
   );
+});
+
+test("an overloaded node's refusal is retriable", async () => {
+  const fetch = async () => Response.json({ ok: false, error: "overloaded" }, { status: 503 });
+  const ayder = new Ayder({ nodes: ["https://a"], fetch, timeoutMs: 300 });
+
+  expect(await failure(ayder.topics.get("t"))).toMatchObject({
+    isRetriable: true,
+    isPassing: true,
+  });
 });

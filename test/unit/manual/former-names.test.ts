@@ -1,0 +1,26 @@
+// Names and anchors that earlier releases have published still lead to their subject.
+
+import { expect, test } from "bun:test";
+import { PAGES_BY_NAME, page } from "../../../src/manual/mod.ts";
+
+test.each([
+  ["client", "docs/concepts/javascript.md"],
+  ["clients", "docs/concepts/other-languages.md"],
+  ["streams", "docs/concepts/queries.md"],
+  ["console", "docs/operating/monitoring.md"],
+])("ayder docs %s prints %s", (name, file) => {
+  expect(PAGES_BY_NAME.get(name)?.file).toBe(file);
+});
+
+test.each([
+  ["operating/bucket", "backup-and-restore"],
+  ["operating/bucket", "history"],
+  ["operating/bucket", "export-as-parquet"],
+  ["operating/bucket", "when-the-bucket-fails"],
+  ["operating/bucket", "two-clusters-one-bucket"],
+  ["operating/bucket", "what-cannot-be-undone"],
+  ["operating/deploy", "exit-statuses"],
+  ["concepts/queues", "redrive"],
+])("%s has the anchor %s", (path, id) => {
+  expect(page(path)).toContain(`id="${id}"`);
+});

@@ -116,6 +116,9 @@ function tableOptionsOf(values: Values): TableOptions {
     names: listOf(values.columns),
     decimal: values.decimal as Decimal | undefined,
     texts: listOf(values.text) ?? [],
+    numbers: listOf(values.number) ?? [],
+    mayTrim: !values["no-trim"],
+    keepsHeaders: values["keep-headers"],
     nullText: values.null,
     takesShortRows: values["short-rows"],
     key: values.key,
@@ -161,7 +164,10 @@ async function rowsOf(
   return rows;
 }
 
-async function preview({ voice, isJson }: Session, { rows, reporter }: Checked): Promise<void> {
+async function preview(
+  { voice, isJson }: Session,
+  { rows, reporter, source }: Checked,
+): Promise<void> {
   const { facts, count } = rows;
   let left = PREVIEW_ROWS;
   for await (const some of rows.read()) {
@@ -175,7 +181,14 @@ async function preview({ voice, isJson }: Session, { rows, reporter }: Checked):
     if (left <= 0) break;
   }
   voice.progress("");
-  const summary = { ok: true, dry_run: true, file: reporter.name, rows: count, ...facts };
+  const summary = {
+    ok: true,
+    dry_run: true,
+    file: reporter.name,
+    rows: count,
+    encoding: source.encoding,
+    ...facts,
+  };
   const sentence = `${reporter.name}: ${count} rows of ${facts.format.toUpperCase()}. ${NOTHING_STORED}`;
   voice.print(isJson ? JSON.stringify(summary) : sentence);
 }

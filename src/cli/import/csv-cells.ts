@@ -97,7 +97,11 @@ function usualOf(numbers: readonly number[]): { readonly value: number; readonly
 }
 
 /** The separator that a `sep=` line names, or else the one that gives the most rows of one width. */
-export function separatorOf(head: string, hasQuotes: boolean): string {
+export function separatorOf(
+  head: string,
+  hasQuotes: boolean,
+  note: (sentence: string) => void,
+): string {
   const named = SEPARATOR_LINE.exec(head)?.[1];
   if (named !== undefined) return named;
   const tried = SEPARATORS.map((separator) => {
@@ -107,7 +111,11 @@ export function separatorOf(head: string, hasQuotes: boolean): string {
     const isLikely = count * 2 >= widths.length || (widths[0] ?? 0) > 1 || count > 1;
     return { separator, count: isLikely ? count : 0, width: value };
   });
-  const [best] = tried.sort((a, b) => b.count - a.count || b.width - a.width);
+  const [best, next] = tried.sort((a, b) => b.count - a.count || b.width - a.width);
+  if (best !== undefined && best.count > 0 && next?.count === best.count)
+    note(
+      `The cells are split at ${shown(best.separator)}, but ${shown(next.separator)} fits as well; --separator decides`,
+    );
   return best !== undefined && best.count > 0 ? best.separator : ",";
 }
 

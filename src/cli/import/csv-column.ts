@@ -1,6 +1,6 @@
 // Decides from all values of a column whether it holds numbers, and writes its values as JSON.
 
-import { shown } from "./bad-input.ts";
+import { BadInput, shown } from "./bad-input.ts";
 
 /** The sign between the whole part of a number and its fraction. */
 export type Decimal = "point" | "comma";
@@ -13,19 +13,43 @@ const GROUPED = {
 };
 /** A fraction with one decimal sign, and thousands with the other. */
 const AMBIGUOUS = /^-?[1-9]\d{0,2}[.,]\d{3}$/;
-const NUMBER_LIKE = /^\s*[-+−($€£]*\s?[\d.,][\d.,'\s]*[%)$€£]?\s*$/;
+const NUMBER_LIKE = /^\s*[-+−($€£]*\s?[.,]?\d[\d.,'\s]*(?:e[+-]?\d+)?[%)$€£]?\s*$/i;
+/** What programs write for a missing number. */
+const NULL_LIKE = /^\s*(?:n\/?a|#n\/a|nan|null|none|nil|\\n|[-–—.?]+)?\s*$/i;
+/** Any spelling of a number: sign, whole part without leading zeros, fraction, exponent. */
+const LOOSE = /^([-+−]?)(?=\.?\d)0*(\d*)(?:\.(\d*))?(e[+-]?\d+)?$/i;
 /** A double keeps every decimal number of this many digits. */
 const EXACT_DIGITS = 15;
 
-/** A cell as a JSON number with the same digits; undefined if it is no number, or a double would change it. */
-function numberOf(cell: string, decimal: Decimal, hasGroups: boolean): string | undefined {
-  let text = cell;
-  if (hasGroups && GROUPED[decimal].test(text))
+/** How the cells of a column are read. */
+export interface Reading {
+  /** The decimal sign that the user has named. Only then are thousands separators read. */
+  readonly decimal: Decimal | undefined;
+  /** Whether the user has said that the column holds numbers, in whatever spelling. */
+  readonly isNumbers: boolean;
+}
+
+/** A cell as a JSON number with the same digits; undefined if it is no number, or might be a code. */
+function numberOf(cell: string, decimal: Decimal, reading: Reading): string | undefined {
+  let text = reading.isNumbers ? cell.trim() : cell;
+  if (reading.decimal !== undefined && GROUPED[decimal].test(text))
     text = text.replaceAll(decimal === "point" ? /[^\d.-]/g : /[^\d,-]/g, "");
   if (decimal === "comma") {
     if (text.includes(".")) return undefined;
     text = text.replace(",", ".");
   }
+  return reading.isNumbers ? looseNumberOf(text) : exactNumberOf(text);
+}
+
+function looseNumberOf(text: string): string | undefined {
+  const [, sign, whole, fraction, exponent = ""] = LOOSE.exec(text) ?? [];
+  if (sign === undefined) return undefined;
+  const number = `${/[-−]/.test(sign) ? "-" : ""}${whole || 0}${fraction ? `.${fraction}` : ""}${exponent}`;
+  return Number.isFinite(Number(number)) ? number : undefined;
+}
+
+/** The text, if it is a JSON number that a double keeps. */
+function exactNumberOf(text: string): string | undefined {
   if (!NUMBER.test(text)) return undefined;
   if (text.length <= EXACT_DIGITS) return text;
   const number = Number(text);
@@ -39,24 +63,33 @@ function numberOf(cell: string, decimal: Decimal, hasGroups: boolean): string | 
 const digitsOf = (number: number): string => number.toExponential().replaceAll(/e.*|\D/g, "");
 
 /** A value and its line, for a message. */
-const placeOf = (cell: string, line: number): string => `line ${line} has ${shown(cell)}`;
+interface Place {
+  readonly cell: string;
+  readonly line: number;
+}
 
-/** One column of a table. It sees all its values, is settled, and then writes them. */
+const placeOf = ({ cell, line }: Place): string => `line ${line} has ${shown(cell)}`;
+const DECIDES = "--decimal point or --decimal comma decides";
+
+/** One column of a table. It sees all its values, is settled by them alone, and then writes them. */
 export class Column {
-  readonly #given: Decimal | undefined;
+  readonly #name: string;
+  readonly #reading: Reading;
+  /** Counts of the values that are not empty, of those that look like a number, and like a missing one. */
   #filled = 0;
   #numberLike = 0;
+  #nullLike = 0;
   /** The first value that is no number with each decimal sign. */
-  readonly #notNumber: Record<Decimal, string | undefined> = { point: undefined, comma: undefined };
-  #neither: string | undefined;
-  #ambiguous: string | undefined;
+  readonly #notNumber: Partial<Record<Decimal, Place>> = {};
+  #neither: Place | undefined;
+  #ambiguous: Place | undefined;
   #hasClearFraction = false;
   /** Undefined: the column is text. */
   #decimal: Decimal | undefined;
 
-  /** @param given The decimal sign that the user has named. Only then are thousands separators read. */
-  constructor(given: Decimal | undefined) {
-    this.#given = given;
+  constructor(name: string, reading: Reading) {
+    this.#name = name;
+    this.#reading = reading;
   }
 
   get isEmpty(): boolean {
@@ -67,54 +100,77 @@ export class Column {
     return this.#decimal === undefined ? "text" : "number";
   }
 
-  /** The decimal sign that the values prove; undefined if they prove none. */
-  get provenDecimal(): Decimal | undefined {
-    if (!this.#hasClearFraction) return undefined;
-    return (["point", "comma"] as const).find((sign) => this.#notNumber[sign] === undefined);
+  /** Whether its values make sense only with decimal commas. */
+  get hasCommas(): boolean {
+    return this.#hasClearFraction && this.#notNumber.comma === undefined;
   }
 
   /** Takes a value that is not empty into account. */
   see(cell: string, line: number): void {
     this.#filled += 1;
-    if (this.#neither !== undefined) {
-      if (NUMBER_LIKE.test(cell)) this.#numberLike += 1;
-      return;
-    }
-    const given = this.#given;
-    const isPoint = given !== "comma" && numberOf(cell, "point", given !== undefined) !== undefined;
-    const isComma = given !== "point" && numberOf(cell, "comma", given !== undefined) !== undefined;
-    if (!isPoint) this.#notNumber.point ??= placeOf(cell, line);
-    if (!isComma) this.#notNumber.comma ??= placeOf(cell, line);
+    const is = (sign: Decimal): boolean =>
+      this.#neither === undefined &&
+      (this.#reading.decimal ?? sign) === sign &&
+      numberOf(cell, sign, this.#reading) !== undefined;
+    const [isPoint, isComma] = [is("point"), is("comma")];
+    if (!isPoint) this.#notNumber.point ??= { cell, line };
+    if (!isComma) this.#notNumber.comma ??= { cell, line };
     if (isPoint || isComma || NUMBER_LIKE.test(cell)) this.#numberLike += 1;
-    if (!(isPoint || isComma)) this.#neither = placeOf(cell, line);
+    else if (NULL_LIKE.test(cell)) this.#nullLike += 1;
+    if (!(isPoint || isComma)) this.#neither ??= { cell, line };
     if (isPoint === isComma || this.#hasClearFraction) return;
-    if (AMBIGUOUS.test(cell)) this.#ambiguous ??= placeOf(cell, line);
+    if (AMBIGUOUS.test(cell.trim())) this.#ambiguous ??= { cell, line };
     else this.#hasClearFraction = true;
   }
 
   /**
-   * Decides the type. Returns what the user should know, as a text that continues "The column …".
-   * @param usual The decimal sign of the file; undefined when it is not known.
+   * Decides the type. Returns what the user should know, as a text that continues "The column …". Throws `BadInput` if it
+   * should hold numbers, and does not.
+   * @param signs The decimal signs that need no proof (`usual`), and that the column's own values may prove (`possible`).
    */
-  settle(usual: Decimal | undefined): string | undefined {
-    if (this.isEmpty) return undefined;
+  settle(signs: {
+    readonly usual: readonly Decimal[];
+    readonly possible: readonly Decimal[];
+  }): string | undefined {
+    const { isNumbers, decimal: given } = this.#reading;
+    if (this.isEmpty && !isNumbers) return undefined;
     const { point, comma } = this.#notNumber;
-    if (point !== undefined && comma !== undefined) {
-      if (this.#numberLike * 2 < this.#filled) return undefined;
-      return `stays text: ${this.#neither ?? `${point}, and ${comma}`}; --text confirms that, and --decimal or --null may make numbers of it`;
-    }
     const decimal = point === undefined ? "point" : "comma";
-    const isGuess = this.#given === undefined;
-    if (isGuess && this.#ambiguous !== undefined && !this.#hasClearFraction && decimal !== usual)
-      return `stays text: ${this.#ambiguous}, a fraction or thousands; --decimal point or --decimal comma decides`;
+    let doubt: string | undefined;
+    if (point !== undefined && comma !== undefined) {
+      const isText = this.#numberLike === 0 || this.#numberLike * 2 < this.#filled - this.#nullLike;
+      if (isText && !isNumbers) return undefined;
+      doubt = this.#neither
+        ? `${placeOf(this.#neither)}; ${this.#cureOf(this.#neither.cell)}`
+        : `${placeOf(point)}, and ${placeOf(comma)}; ${DECIDES}`;
+    } else if (given === undefined) {
+      if (this.#ambiguous && !this.#hasClearFraction && !signs.usual.includes(decimal))
+        doubt = `${placeOf(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
+      else if (point !== undefined && !signs.possible.includes(decimal))
+        doubt = `${placeOf(point)}, a fraction or a list; --decimal comma makes numbers of it`;
+    }
+    if (doubt !== undefined && isNumbers) throw new BadInput(`--number ${this.#name}: ${doubt}`);
+    if (doubt !== undefined) return `stays text: ${doubt}; --text confirms text`;
     this.#decimal = decimal;
-    return isGuess && decimal === "comma" ? `is read with decimal commas: ${point}` : undefined;
+    if (given !== undefined || point === undefined) return undefined;
+    return `is read with decimal commas: ${placeOf(point)}; --decimal comma confirms that, and --text keeps it`;
+  }
+
+  /** The option that gets a column of numbers past a cell. */
+  #cureOf(cell: string): string {
+    if (!NUMBER_LIKE.test(cell)) return `--null=${shown(cell)} makes null of that`;
+    const { decimal: given } = this.#reading;
+    const signs = given === undefined ? (["point", "comma"] as const) : [given];
+    if (signs.some((sign) => numberOf(cell, sign, { decimal: given, isNumbers: true })))
+      return `--number ${this.#name} makes numbers of it`;
+    const sign = signs.find((decimal) => numberOf(cell, decimal, { decimal, isNumbers: true }));
+    return sign ? `--decimal ${sign} reads its thousands` : "no option makes a number of that";
   }
 
   /** A value as JSON. An empty one is null among numbers. */
   write(cell: string): string {
     if (this.#decimal === undefined) return JSON.stringify(cell);
     if (cell === "") return "null";
-    return numberOf(cell, this.#decimal, this.#given !== undefined) ?? JSON.stringify(cell);
+    return numberOf(cell, this.#decimal, this.#reading) ?? JSON.stringify(cell);
   }
 }

@@ -13,8 +13,11 @@ export interface TableOptions {
   readonly headerLine: number | undefined;
   readonly names: readonly string[] | undefined;
   readonly decimal: Decimal | undefined;
-  /** The columns that stay text. */
+  /** The columns that stay text, and those that must become numbers. */
   readonly texts: readonly string[];
+  readonly numbers: readonly string[];
+  readonly mayTrim: boolean;
+  readonly keepsHeaders: boolean;
   /** The value that stands for null. */
   readonly nullText: string | undefined;
   readonly takesShortRows: boolean;
@@ -46,7 +49,13 @@ export async function csvRows(
   const names = namesOf(layout.labels, note);
   const keyAt = options.key === undefined ? -1 : indexOf(names, "--key", options.key);
   const texts = options.texts.map((name) => indexOf(names, "--text", name));
-  const columns = names.map((name, at) => ({ name, at, column: new Column(options.decimal) }));
+  const numbers = options.numbers.map((name) => indexOf(names, "--number", name));
+  const both = numbers.find((at) => texts.includes(at));
+  if (both !== undefined) throw new BadInput(`--number ${names[both]}: must not be in --text too`);
+  const columns = names.map((name, at) => {
+    const reading = { decimal: options.decimal, isNumbers: numbers.includes(at) };
+    return { name, at, column: new Column(name, reading) };
+  });
   let [count, keyless, longestChars] = [0, 0, -1];
   let longest: Cells | undefined;
   let last: Cells | undefined;
@@ -67,13 +76,11 @@ export async function csvRows(
   if (last !== undefined && /^(grand )?(totals?|sum|summe|gesamt)\b/i.test(last.cells[0] ?? ""))
     note(`Line ${last.line} looks like a total, and is a row like the others`);
   const kept = columns.filter(({ at, column }) => layout.labels[at] !== "" || !column.isEmpty);
-  const usual = usualDecimal(
-    kept.map(({ column }) => column),
-    layout.dialect,
-  );
+  const hasCommas = kept.some(({ column }) => column.hasCommas);
+  const signs = decimalSigns(layout.dialect, hasCommas);
   for (const { name, at, column } of kept) {
     if (layout.labels[at] === "") note(`Column ${at + 1} has no name, and is called ${name}`);
-    const remark = texts.includes(at) ? undefined : column.settle(usual);
+    const remark = texts.includes(at) ? undefined : column.settle(signs);
     if (remark !== undefined) note(`The column ${shown(name)} ${remark}`);
   }
   const members = kept.map((one, i) => ({
@@ -92,6 +99,8 @@ export async function csvRows(
   return {
     facts: {
       format: layout.dialect.separator === "\t" ? "tsv" : "csv",
+      separator: layout.dialect.separator,
+      header_line: layout.header === undefined ? null : layout.firstLine,
       columns: Object.fromEntries(kept.map(({ name, column }) => [name, column.type])),
     },
     count,
@@ -109,11 +118,13 @@ function keyOf({ cells, line }: Cells, at: number, { nullText }: TableOptions): 
   return key === "" || key === nullText ? undefined : key;
 }
 
-/** The decimal sign that the columns prove. Without proof it is the point, except in the semicolon files of comma countries. */
-function usualDecimal(columns: readonly Column[], { separator }: Dialect): Decimal | undefined {
-  const proven = new Set(columns.flatMap(({ provenDecimal }) => provenDecimal ?? []));
-  if (proven.size === 0) return separator === ";" ? undefined : "point";
-  return proven.size === 1 ? [...proven][0] : undefined;
+/**
+ * What the separator says about decimal signs. Between commas, a comma more likely makes a list, and semicolons are the
+ * separators of countries with decimal commas. A column with such commas casts doubt on the others, and proves nothing.
+ */
+function decimalSigns({ separator }: Dialect, hasCommas: boolean): Parameters<Column["settle"]>[0] {
+  if (separator === ",") return { usual: ["point"], possible: ["point"] };
+  return { usual: separator === ";" || hasCommas ? [] : ["point"], possible: ["point", "comma"] };
 }
 
 function indexOf(names: readonly string[], option: string, name: string): number {
@@ -133,7 +144,10 @@ async function layoutOf(
     .split("\n")
     .slice((headerLine ?? 1) - 1)
     .join("\n");
-  const dialect = { separator: options.separator ?? separatorOf(table, hasQuotes), hasQuotes };
+  const dialect = {
+    separator: options.separator ?? separatorOf(table, hasQuotes, note),
+    hasQuotes,
+  };
   const sample = sampleOf(table, dialect);
   if (names !== undefined && headerLine === undefined)
     return {
@@ -157,7 +171,12 @@ async function layoutOf(
   }
   if (header.length > COLUMNS_MAX)
     throw new BadInput(`has more than ${COLUMNS_MAX} columns`, firstLine);
-  const isPadded = header.length > 1 && header.slice(1).every((cell) => cell.startsWith(" "));
+  const isPadded =
+    options.mayTrim && header.length > 1 && header.slice(1).every((cell) => cell.startsWith(" "));
+  if (isPadded)
+    note(
+      "The header has spaces after its separators, so all cells are trimmed; --no-trim keeps them",
+    );
   const labels = names ?? header.map((cell) => (isPadded ? unpadded(cell) : cell.trim()));
   return { dialect, firstLine, header, labels, isPadded };
 }
@@ -190,19 +209,31 @@ function namesOf(labels: readonly string[], note: Listener["note"]): readonly st
 async function* dataOf(
   source: Source,
   { dialect, firstLine, header, labels, isPadded }: Layout,
-  { takesShortRows }: TableOptions,
+  { takesShortRows, keepsHeaders }: TableOptions,
   note: Listener["note"],
 ): AsyncGenerator<readonly Cells[]> {
   const named = labels.findLastIndex((label) => label !== "") + 1;
-  let headers = 0;
+  let [headers, hasJoined] = [0, false];
+  // Two stray quotes in one column join the rows between them into a row that still fits.
+  const isRows = (cell: string): boolean =>
+    cell.includes("\n") && cell.split(dialect.separator).length >= labels.length;
   const isData = ({ cells, line }: Cells): boolean => {
     // Files that were joined repeat their header, and its byte order mark.
     const isHeader = header?.every(
       (cell, at) => cell === cells[at] || `\ufeff${cell}` === cells[at],
     );
-    if (isHeader && (headers === 0 || named > 1)) {
-      if (++headers === 2) note(`Line ${line} repeats the header; such lines are left out`);
+    if (isHeader && (headers === 0 || (named > 1 && !keepsHeaders))) {
+      if (++headers === 2)
+        note(
+          `Line ${line} repeats the header; such lines are left out, unless you give --keep-headers`,
+        );
       return false;
+    }
+    if (!hasJoined && cells.some(isRows)) {
+      hasJoined = true;
+      note(
+        `Line ${line} starts a quoted cell that holds line ends and a row's worth of separators; if its quotes are ordinary characters, give --no-quotes`,
+      );
     }
     const isLong =
       cells.length > labels.length && cells.slice(labels.length).join("").trim() !== "";

@@ -16,8 +16,13 @@ export interface Row {
 
 /** A file all of whose rows have been checked. */
 export interface Rows {
-  /** The format, and for a table its columns with their types. */
-  readonly facts: { readonly format: string; readonly columns?: Readonly<Record<string, string>> };
+  /** The format, and for a table its layout and its columns with their types. */
+  readonly facts: {
+    readonly format: string;
+    readonly separator?: string;
+    readonly header_line?: number | null;
+    readonly columns?: Readonly<Record<string, string>>;
+  };
   readonly count: number;
   readonly keyless: number;
   readonly longest: Row | undefined;

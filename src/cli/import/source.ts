@@ -24,6 +24,7 @@ export interface Source extends Disposable {
   readonly path: string | undefined;
   /** SHA-256 of the unpacked bytes. */
   readonly hash: string;
+  readonly encoding: string;
   /** Reads the text from its start, with line feeds as line ends. */
   readonly read: () => AsyncIterable<string>;
 }
@@ -87,6 +88,7 @@ export async function openSource(
   const kept = opened.move();
   return {
     path: isFile && !/^\/(dev|proc)\//.test(name) ? resolve(name) : undefined,
+    encoding,
     hash: hasher.digest("hex"),
     async *read() {
       yield* withPlainEnds(decoded((await openText(pieces())).bytes, encoding));

@@ -34,7 +34,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["zstd", Bun.zstdCompressSync(CLEAN), ""],
   ["CR and Ctrl-Z", `${CLEAN.replaceAll("\n", "\r")}\x1a`, ""],
   ["tabs", CLEAN.replaceAll(",", "\t"), ""],
-  ["spaces", 'name, price\nZoë, "1.5"\nAl, 20', ""],
+  ["spaces", 'name, price\nZoë, "1.5"\nAl, 20', "--no-trim"],
   ["sep=", "sep=:\nname:price\nZoë:1.5\nAl:20", ""],
   ["decimal commas", "name;price\nZoë;1,5\nAl;20", "decimal commas"],
   ["titles and empty cells", "Prices,,\n,,\nname,price,\nZoë,1.5,\n\n,,\nAl,20,\n", "line 3"],
@@ -81,6 +81,60 @@ test.each<[string[], unknown[], string[]]>([
 ])("the cells %j become %j with %j", async (cells, values, options) => {
   const { rows } = await preview(`k;v\n${cells.map((cell) => `a;${cell}\n`).join("")}`, ...options);
   expect(rows.map(({ v }) => v)).toEqual(values);
+});
+
+test.each<[string[], string, string[], unknown[]]>([
+  [["2.1433226E13", "9.5E9"], "--number v", ["--number", "v"], [2.143_322_6e13, 9.5e9]],
+  [["2.2e-308", "0.5"], "--number v", ["--number", "v"], [2.2e-308, 0.5]],
+  [["+1.5", "−0.3", " 2 ", "3."], "--number v", ["--number", "v"], [1.5, -0.3, 2, 3]],
+  [[".097", "-.5", "007"], "--number v", ["--number", "v"], [0.097, -0.5, 7]],
+  [["-73.974784851074219", ""], "--number v", ["--number", "v"], [-73.974_784_851_074_22, null]],
+  [["NA", "9.5", "NA", "NA"], '--null="NA"', ["--null", "NA"], [null, 9.5, null, null]],
+  [["-", "-", "-", "1"], '--null="-"', ["--null=-"], [null, null, null, 1]],
+  [["38,40", "2,2"], "--decimal comma", ["--decimal", "comma"], [38.4, 2.2]],
+  [["1,250", "8"], "--decimal point or", ["--decimal", "point"], [1250, 8]],
+  [["1,234.50", "8"], "--decimal point", ["--decimal", "point"], [1234.5, 8]],
+])(
+  "the cells %j stay text with the advice %s, which helps",
+  async (cells, advice, options, values) => {
+    const file = `k,v\n${cells.map((cell) => `a,"${cell}"\n`).join("")}`;
+    const [plain, advised] = [await preview(file), await preview(file, ...options)];
+
+    expect(plain.rows.map(({ v }) => v)).toEqual(cells);
+    expect(plain.notes).toContain(advice);
+    expect([advised.rows.map(({ v }) => v), advised.notes]).toEqual([values, ""]);
+  },
+);
+
+test("--number keeps all digits, and refuses a cell that is no number or may be two", async () => {
+  const number = (cell: string) => preview(`k;v\na;1\na;${cell}\n`, "--number", "v");
+
+  expect((await number("1234567890123456789")).lines[1]).toContain('"v":1234567890123456789}');
+  await expect(number("NA")).rejects.toThrow('line 3 has "NA"; --null="NA"');
+  await expect(number("1e999")).rejects.toThrow('line 3 has "1e999"');
+  await expect(number("1,250")).rejects.toThrow("--decimal point or");
+});
+
+test.each([",", ";", "\t"])(
+  "one column proves nothing about another, with %j between them",
+  async (sign) => {
+    const { rows, notes } = await preview(`a${sign}b\n"38,40"${sign}"1,250"\n`);
+
+    expect(rows).toEqual([{ a: sign === "," ? "38,40" : 38.4, b: "1,250" }]);
+    expect(notes).toContain('"b" stays text');
+  },
+);
+
+test.each<[string, string, string[], unknown[]]>([
+  ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', "--no-quotes", [], ['"Big', 'Pipe 3"']],
+  ["a, b\nx, y \n", "--no-trim", [], [" y "]],
+  ["a,b\nx,y\na,b\n", "--keep-headers", [], ["y", "b"]],
+  ["a,b;c\nx,y;z\n", "--separator", [","], ["y;z"]],
+])("the guess about %j is reported with its option %s", async (file, option, value, seconds) => {
+  const { rows, notes } = await preview(file, option, ...value);
+
+  expect((await preview(file)).notes).toContain(option);
+  expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
 });
 
 test("every column gets a name of its own", async () => {

@@ -2,7 +2,7 @@
 # Uses a Debian package as an operator would, in a copy of this system that runs systemd: install, write, upgrade, remove,
 # install again, purge.
 #
-#   test/debian-package.sh dist/release/ayder_0.3.0_amd64.deb
+#   test/debian-package.sh dist/release/ayder_0.4.0_amd64.deb
 #
 # Needs root, Debian and systemd-container. The copy is an overlay in memory, with a network of its own: this system does not
 # change. Without a mount namespace of its own the script starts itself again in one.

@@ -1,7 +1,8 @@
 // Generates the command-line reference from the table of commands, so that the documentation cannot differ from the program.
 
-import { argumentText, explain, optionText, usageOf } from "./help.ts";
+import { argumentText, explain, optionText } from "./help.ts";
 import { allOptionsOf } from "./lookup.ts";
+import type { Option } from "./option.ts";
 import { COMMAND_LIST } from "./table.ts";
 
 const HEAD = `# Command line
@@ -18,18 +19,38 @@ The address of a node in \`--url\` may have a path, for a proxy that serves the 
 \`ayder docs command-line\` generates this page from the table of commands.
 `;
 
+/** The options that several commands have with the same meaning: those of a node, and those of its clients. */
+const COMMON = [
+  ...Object.entries(allOptionsOf("serve")),
+  ...Object.entries(allOptionsOf("topics")).filter(([name]) =>
+    ["url", "token", "ca", "curl", "json"].includes(name),
+  ),
+].map(rowOf);
+
+const TABLE_HEAD = ["| argument | meaning |", "| --- | --- |"];
+
+function rowOf([name, option]: readonly [string, Option]): string {
+  return `| \`${optionText(name, option)}\` | ${explain(option)} |`;
+}
+
 /** The text of `docs/reference/command-line.md`. */
 export function describeCommands(): string {
   const sections = COMMAND_LIST.map(([name, facts]) => {
     const lines = [`## ayder ${name}`, "", facts.summary];
     if (facts.details !== undefined) lines.push(facts.details);
-    lines.push("", "```text", usageOf(name), "```", "", "| argument | meaning |", "| --- | --- |");
+    lines.push("", ...TABLE_HEAD);
     for (const word of facts.arguments)
       lines.push(`| \`${argumentText(word)}\` | ${explain(word)} |`);
-    for (const [option, of] of Object.entries(allOptionsOf(name)))
-      lines.push(`| \`${optionText(option, of)}\` | ${explain(of)} |`);
+    const common: string[] = [];
+    for (const entry of Object.entries(allOptionsOf(name))) {
+      const row = rowOf(entry);
+      if (COMMON.includes(row)) common.push(`\`--${entry[0]}\``);
+      else lines.push(entry[1].isRequired ? row.replace(/\|$/, "Required. |") : row);
+    }
+    lines.push(`| ${common.join(", ")} | [Common options](#common-options). |`);
     lines.push("", "```sh", ...facts.examples, "```");
     return lines.join("\n");
   });
-  return `${HEAD}\n${sections.join("\n\n")}\n`;
+  const common = ["## Common options", "", ...TABLE_HEAD, ...COMMON].join("\n");
+  return `${HEAD}\n${[common, ...sections].join("\n\n")}\n`;
 }

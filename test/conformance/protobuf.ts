@@ -1,5 +1,5 @@
 // The test program for Protobuf's official conformance runner. It parses each message with the `.proto` parser and the
-// library of this project, and returns it in the requested format. docs/testing.md describes how to run it.
+// library of this project, and returns it in the requested format. README.md describes how to run it.
 
 import { join } from "node:path";
 import { type DescMessage, fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";

@@ -115,7 +115,8 @@ export async function commandNames(program: readonly string[]): Promise<readonly
   for (const section of (await print("docs", "command-line")).split(/^## /m).slice(1)) {
     const [command = ""] = section.split("\n", 1);
     names.push(command);
-    for (const [, flag] of section.matchAll(/^\| `(--[\w-]+)/gm)) names.push(`${command} ${flag}`);
+    for (const [cell] of section.matchAll(/^\| `--[^|]*/gm))
+      for (const [flag] of cell.matchAll(/--[\w-]+/g)) names.push(`${command} ${flag}`);
     for (const [, words = ""] of section.matchAll(/^\| `\[?<.*\(([\w, -]+ or [\w-]+)\) \|$/gm))
       names.push(...words.split(/, | or /).map((word) => `${command} ${word}`));
   }

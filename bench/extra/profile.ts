@@ -1,4 +1,4 @@
-// Shows which parts of the software use the processor time of a write. Compares Ayder, in alternating rounds, with a route that
+// Shows which parts of the software use the CPU time of a write. Compares Ayder, in alternating rounds, with a route that
 // stores nothing and replies at once, and with one that replies in a later turn of its event loop. The data are
 // samples of `perf` (Debian package linux-perf), which needs root or perf_event_paranoid below 1.
 // Usage: bun bench/extra/profile.ts [--binary dist/ayder-linux-x64] [--rounds 3] [--seconds 6] [--connections 64]
@@ -146,7 +146,7 @@ async function main(): Promise<void> {
     ...(Object.keys(PARTS) as Part[]).map((part) => row(PARTS[part], ({ parts }) => parts[part])),
     row("all", ({ micros }) => micros),
   ];
-  printTable(["processor time of a write, us", ...Object.keys(servers)], table);
+  printTable(["CPU time of a write, us", ...Object.keys(servers)], table);
   const path = await keepResult(values.name, { ...around, settings: values, table, slices });
   console.log(`saved to ${path}`);
 }

@@ -105,7 +105,7 @@ const quietTopic = partOf<{ rows: readonly Reading[] }>("quiet-topic", ({ settin
 const largeNode = partOf<Numbers<"peakMB" | "longestHoldMs">>(
   "large-node",
   ({ settings, ...it }) => [
-    `A node with 20,000 partitions, 200 work queues and ${settings["gib"]} GiB of log is shown a memory limit of ${settings["limit-gib"]} GiB, and serves writers, consumers, workers, SQL, listings and scrapes for ${settings["seconds"]} s. Its processes together peaked at ${figure(it.peakMB)} MB of resident memory. Between two health checks its main thread never used more than ${figure(it.longestHoldMs)} ms of processor time.`,
+    `A node with 20,000 partitions, 200 work queues and ${settings["gib"]} GiB of log is shown a memory limit of ${settings["limit-gib"]} GiB, and serves writers, consumers, workers, SQL, listings and scrapes for ${settings["seconds"]} s. Its processes together peaked at ${figure(it.peakMB)} MB of resident memory. Between two health checks its main thread never used more than ${figure(it.longestHoldMs)} ms of CPU time.`,
   ],
 );
 

@@ -75,7 +75,7 @@ function sectionOf(section: MeasuredSection): string[] {
 
 function promisesOf({ sections }: Peers): string {
   const systems = new Map(sections.flatMap(({ peers }) => peers).map((peer) => [peer.name, peer]));
-  systems.delete("Nothing kept");
+  systems.delete("No-op baseline");
   return table({
     header: ["", "version", "settings", "an acknowledged write is"],
     rows: [...systems.values()].map(({ name, version, durability }) => [
@@ -95,7 +95,7 @@ export const peers: Part = partOf<Peers>("peers", (summary) => {
     `All servers start at once and are interleaved, in ${counted(settings["rounds"], "round")} of ${settings["seconds"]} s. The tables show the median, the lowest and the highest round, and the CPU time of all processes of a server. "To Ayder" is the median of each round's ratio to Ayder over HTTP/1.1, so it can differ from the ratio of the medians.`,
     "![Durable writes a second of Ayder and others, one node, batches, three nodes](../../bench/results/peers.svg)",
     ...sections.flatMap(sectionOf),
-    `"Nothing kept" is the upper limit for Ayder: a route on the same HTTP server that reads the body, returns a reply of the same size, and stores nothing.${isBehind ? " At single records, Redis is ahead of Ayder over HTTP/1.1." : ""}`,
+    `"No-op baseline" is the upper limit for Ayder: a route on the same HTTP server that reads the body, returns a reply of the same size, and stores nothing.${isBehind ? " At single records, Redis is ahead of Ayder over HTTP/1.1." : ""}`,
     "The systems promise different things when they acknowledge a write:",
     promisesOf(summary),
   ];

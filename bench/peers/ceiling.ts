@@ -9,7 +9,7 @@ import { httpSlice } from "./slices.ts";
 
 /** A no-op server as a benchmarked system. It gets the same single-record requests as Ayder, and its replies have the same length. */
 export const ceiling: Peer = {
-  name: "Nothing kept",
+  name: "No-op baseline",
   durability: "none",
   sizes: [1],
   missing: () => undefined,
@@ -24,7 +24,7 @@ async function start(): Promise<RunningPeer> {
     version: `Bun ${Bun.version}`,
     command: server.command,
     ways: (["http1", "http2"] as const).map((protocol) => ({
-      name: `Nothing kept, HTTP/${protocol === "http1" ? "1.1" : "2"}`,
+      name: `No-op baseline, HTTP/${protocol === "http1" ? "1.1" : "2"}`,
       takesBatches: false,
       slice: (asked) =>
         httpSlice({ url: server.url, protocol, work: work(asked.valueBytes) }, [server.pid], asked),

@@ -115,6 +115,6 @@ export async function httpSlice(
     }),
   );
   const { repliesPerSecond, recordsPerSecond, errors, latency, client, server } = result;
-  if (server === undefined) throw new Error("Cannot compare without processor time");
+  if (server === undefined) throw new Error("Cannot compare without CPU time");
   return { repliesPerSecond, recordsPerSecond, errors, latency, client, server };
 }

@@ -1,4 +1,4 @@
-// Measures the processor time that replication and forwarding add to a durable single record.
+// Measures the CPU time that replication and forwarding add to a durable single record.
 
 import type { ClusterNode } from "../../test/support/process/cluster.ts";
 import { NODES, startMeasured } from "../cluster-nodes.ts";
@@ -17,7 +17,7 @@ export const forward: Measure = async (settings) => {
     settings.rounds,
   );
   if ((await three.cluster.leader()) !== leader) throw new Error("The leader has changed");
-  const measure = "Processor time of leader and follower per forwarded write ÷ per direct write";
+  const measure = "CPU time of leader and follower per forwarded write ÷ per direct write";
   return [rowOf(measure, UNITS.microseconds, own, other)];
 };
 
@@ -32,7 +32,7 @@ export const cluster: Measure = async (settings) => {
     settings.rounds,
   );
   if ((await three.cluster.leader()) !== three.leader) throw new Error("The leader has changed");
-  const measure = "Processor time per record of three nodes ÷ one node";
+  const measure = "CPU time per record of three nodes ÷ one node";
   return [rowOf(measure, UNITS.microseconds, own, other)];
 };
 

@@ -1,5 +1,5 @@
 // Compares a node that has one HTTP thread with a node that has none: the rate of single records, and the main
-// thread's processor time for the requests of consumers and workers.
+// thread's CPU time for the requests of consumers and workers.
 
 import { threadMs } from "../load/own-node.ts";
 import { createTopic, type RunningServer, startAyder } from "../load/servers.ts";
@@ -54,7 +54,7 @@ export const threads: Measure = async (settings) => {
   );
   return KINDS.map((kind) =>
     rowOf(
-      `Main thread's processor time per ${kind} with an HTTP thread ÷ without`,
+      `Main thread's CPU time per ${kind} with an HTTP thread ÷ without`,
       UNITS.microseconds,
       own.map((turn) => turn[kind]),
       other.map((turn) => turn[kind]),

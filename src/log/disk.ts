@@ -63,7 +63,7 @@ export interface Files {
    * file system cannot. Not durable until `sync`.
    */
   allocate(name: string, bytes: number): boolean;
-  /** Shortens a file to `bytes`. Only for sealed files that are not open: see `docs/format.md`. */
+  /** Shortens a file to `bytes`. Only for sealed files that are not open: see `CRASHES.md`. */
   truncate(name: string, bytes: number): void;
   /** Makes the file's bytes and size durable. */
   sync(name: string): void;

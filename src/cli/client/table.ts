@@ -88,7 +88,10 @@ export const CLIENT_COMMANDS = {
     arguments: [TOPIC],
     options: {
       key: { summary: "The key of all records.", value: "KEY" },
-      headers: { summary: "The headers of all records, as a JSON object of texts.", value: "JSON" },
+      headers: {
+        summary: "The headers of all records, as a JSON object of strings.",
+        value: "JSON",
+      },
       b64: { summary: "The lines and the key are base64, so they can have any bytes." },
       partition: PARTITION,
       ...CLIENT_OPTIONS,
@@ -355,7 +358,7 @@ export const CLIENT_COMMANDS = {
       },
       key: { summary: "For put: the record's key.", value: "KEY" },
       headers: {
-        summary: "For put: the record's headers, as a JSON object of texts.",
+        summary: "For put: the record's headers, as a JSON object of strings.",
         value: "JSON",
       },
       partition: { ...PARTITION, summary: "For put: the record's partition." },

@@ -1,4 +1,4 @@
-// Tests every row of the crash table in docs/format.md: the files after a crash, and the result of the next start.
+// Tests every row of the crash table in src/log/CRASHES.md: the files after a crash, and the result of the next start.
 
 import { describe, expect, test } from "bun:test";
 import { FatalError } from "../../../src/lib/fatal.ts";

@@ -4,7 +4,7 @@
 //   bun build.ts --target linux-x64-musl  another one; may be given more than once
 //   bun build.ts --all                    all of them
 //
-// The same commit gives the same bytes, wherever it is built: `dist/SHA256SUMS` has their checksums.
+// The same commit and C compiler give the same bytes: `dist/SHA256SUMS` has their checksums.
 // A machine that cannot build liburing still gets a working binary: it then writes through a worker thread.
 
 import { existsSync } from "node:fs";
@@ -42,6 +42,12 @@ const isLinux = (target: TargetName): boolean => target.startsWith("linux");
 
 const ROOT = import.meta.dir;
 const DIST = join(ROOT, "dist");
+
+/** The sources of liburing, as Debian 13 has them. After a change, delete `dist/liburing-*.so`: a build reuses those. */
+export const LIBURING = {
+  version: "2.9",
+  sha256: "57e9b36e4ac1e46b8e0351dfb1694dc59638fc25e384b4ba36d87b800b16db1a",
+} as const;
 
 /**
  * The bundler's options that the executables and the npm package share.
@@ -169,11 +175,7 @@ function describe(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/**
- * Builds liburing from the source package of Debian trixie. apt runs with private sources, lists and cache, so the system's apt
- * state is untouched. Signatures are checked with Debian's keyring. The source package is used because its `liburing-ffi` needs
- * no libc: one file serves glibc and musl.
- */
+/** Builds liburing from its sources, because their `liburing-ffi` needs no libc: one file serves glibc and musl. */
 async function buildLiburing(architecture: Architecture, out: string): Promise<void> {
   const prefix = TOOL_PREFIX[architecture];
   const work = await mkdtemp(join(tmpdir(), "liburing-"));
@@ -199,37 +201,22 @@ async function buildLiburing(architecture: Architecture, out: string): Promise<v
   }
 }
 
-/** Downloads and unpacks the source package; returns its folder. */
+/** Downloads the sources from the Debian mirror that this machine uses, verifies and unpacks them; returns their folder. */
 async function fetchLiburing(work: string): Promise<string> {
   const system = await Bun.file("/etc/os-release").text();
   const release = /^VERSION_CODENAME=(\w+)/m.exec(system)?.[1];
-  // Find the Debian mirror that this machine uses. `--print-uris` touches neither the package lists nor the network.
+  // `--print-uris` touches neither the package lists nor the network.
   const addresses = await $`apt-get update --print-uris`.quiet().text();
   const mirror = new RegExp(`^'(.*)/dists/${release}/InRelease'`, "m").exec(addresses)?.[1];
   if (mirror === undefined) {
     throw new Error(`Cannot find a Debian mirror for ${release} in apt's sources`);
   }
-  const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
-  await Bun.write(
-    join(work, "sources.list"),
-    `deb-src [signed-by=${keyring}] ${mirror} trixie main\n`,
-  );
-  await Bun.write(join(work, "status"), "");
-  const settings = [
-    `Dir::Etc::sourcelist "${work}/sources.list";`,
-    `Dir::Etc::sourceparts "-";`,
-    `Dir::State "${work}/state";`,
-    `Dir::State::status "${work}/status";`,
-    `Dir::Cache "${work}/cache";`,
-    `APT::Sandbox::User "root";`,
-    `Acquire::Languages "none";`,
-  ];
-  await Bun.write(join(work, "apt.conf"), settings.join("\n"));
-  await $`mkdir -p ${work}/state/lists/partial ${work}/cache/archives/partial ${work}/src`;
-  const environment = { ...process.env, APT_CONFIG: join(work, "apt.conf") };
-  await $`apt-get -qq update`.env(environment).quiet();
-  await $`apt-get -qq source --download-only liburing`.cwd(work).env(environment).quiet();
-  await $`sh -c "tar -xzf liburing_*.orig.tar.gz -C src --strip-components=1"`.cwd(work).quiet();
+  const url = `${mirror}/pool/main/libu/liburing/liburing_${LIBURING.version}.orig.tar.gz`;
+  // apt's downloader follows this machine's proxy settings, and fails for another checksum.
+  const download = ["-o", "APT::Sandbox::User=root", "download-file", url, join(work, "src.tgz")];
+  await $`/usr/lib/apt/apt-helper ${download} SHA256:${LIBURING.sha256}`.quiet();
+  await mkdir(join(work, "src"));
+  await $`tar -xzf src.tgz -C src --strip-components=1`.cwd(work).quiet();
   return join(work, "src");
 }
 

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { $ } from "bun";
 import packageFile from "../package.json" with { type: "json" };
 import { buildBothForms } from "./both-forms.ts";
+import { bundledComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 
@@ -58,4 +59,6 @@ export async function buildClient(out: string): Promise<void> {
   await Bun.write(join(out, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   await Bun.write(join(out, "README.md"), README);
   await copyFile(join(ROOT, "LICENSE"), join(out, "LICENSE"));
+  const components = await bundledComponents({ entrypoints, target: "browser" });
+  await writeThirdParty(out, manifest.name, components);
 }

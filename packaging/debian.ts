@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { $ } from "bun";
 import { manualPage } from "./manual-page.ts";
+import { repositoryAddress } from "./repository.ts";
+import { executableComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const SOURCES = join(import.meta.dir, "debian");
@@ -45,6 +47,7 @@ export async function createDebianPackage(options: {
     await put("usr/lib/systemd/system/ayder.service", await source("ayder.service"));
     await put("etc/ayder/ayder.toml", await source("ayder.toml"));
     await put("usr/share/doc/ayder/copyright", await source("copyright"));
+    await writeThirdParty(join(root, "usr/share/doc/ayder"), "ayder", await executableComponents());
     await put("usr/share/doc/ayder/changelog.gz", zipped(changelog(version, changedAt)));
     await put("usr/share/lintian/overrides/ayder", await source("lintian-overrides"));
     const commands = JSON.parse(await ask("help", "--json"));
@@ -85,6 +88,12 @@ async function changeTime(): Promise<Date> {
   return new Date(Number(seconds) * 1000);
 }
 
+/** The field `Homepage` on a line of its own, if there is an address. */
+function homepage(): string {
+  const address = repositoryAddress();
+  return address === undefined ? "" : `\nHomepage: ${address}`;
+}
+
 const control = (version: string, architecture: string, kilobytes: number): string =>
   `Package: ayder
 Version: ${version}
@@ -93,7 +102,7 @@ Maintainer: ${MAINTAINER}
 Installed-Size: ${kilobytes}
 Depends: adduser, libc6 (>= 2.17), procps
 Section: database
-Priority: optional
+Priority: optional${homepage()}
 Description: durable event log over HTTP
  Ayder stores records in topics, and answers a write after the record has
  been synced to disk, on a majority of the nodes in a cluster. Consumer

@@ -1,7 +1,11 @@
 // The notes of a release: how to install it, and its part of the changelog.
 
-/** The release notes of a version. Unreleased changes belong to the next version. @throws Error if it has no changes. */
-export function notesOf(changelog: string, version: string): string {
+/**
+ * The release notes of a version. Unreleased changes belong to the next version.
+ * @param repository Its address. Without one, the notes have a placeholder.
+ * @throws Error if the version has no changes.
+ */
+export function notesOf(changelog: string, version: string, repository?: string): string {
   const sections = changelog.split(/^## /m).slice(1);
   const section =
     sections.find((text) => text.startsWith(`${version}\n`)) ??
@@ -12,16 +16,18 @@ export function notesOf(changelog: string, version: string): string {
     // Relative links do not work on a release page: keep only their text.
     .replace(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1")
     .trim();
+  const base = repository === undefined ? "BASE" : `${repository}/releases/download/v${version}`;
   return `# Ayder ${version}
 
-Install it on Linux, where \`BASE\` is the address of this release:
+Install it on Linux${repository === undefined ? ", where `BASE` is the address of this release" : ""}:
 
 \`\`\`
-curl -fsSL BASE/install.sh | sh -s -- BASE
+curl -fsSL ${base}/install.sh | sh -s -- ${base}
 \`\`\`
 
 On Debian and Ubuntu, the package also runs a node as a service: \`apt install ./ayder_${version}_amd64.deb\`.
 With Node and npm: \`npm install --global ./ayder-${version}.tgz\`. The client library alone: \`npm install ./ayder-client-${version}.tgz\`.
+The executables for macOS are development builds: they are cross-compiled, and have not been run on a Mac.
 To verify downloaded files, run \`sha256sum --check --ignore-missing SHA256SUMS\`.
 
 ${changes}

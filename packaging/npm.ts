@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { bundleOptions } from "../build.ts";
 import { buildClient } from "./client.ts";
 import { buildTesting } from "./testing.ts";
+import { programComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 
@@ -35,6 +36,7 @@ export async function buildPackage(dist: string): Promise<void> {
   });
   await copyFile(join(import.meta.dir, "launcher.sh"), join(out, "ayder"));
   await chmod(join(out, "ayder"), 0o755);
+  await writeThirdParty(out, "ayder", await programComponents());
   await buildClient(join(dist, "client"));
   await buildTesting(join(dist, "testing"));
 }

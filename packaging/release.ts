@@ -1,21 +1,25 @@
-// Creates a release in `dist/release`: executables, Debian packages, the npm package, the install script, files for
-// operators, notes and checksums. Upload the directory as it is.
+// Creates a release in `dist/release`: executables, Debian and npm packages, the install script, files for operators,
+// licences, an SBOM, notes and checksums. RELEASING.md says how to publish it.
 //
-//   npm run release
+//   npm run release                  builds what this machine can, and lists what is missing
+//   npm run release -- --complete    fails if something is missing
 //
-// A complete release needs Debian with make and the C compilers of both architectures (gcc, gcc-aarch64-linux-gnu).
-// With less, it builds what it can and lists what is missing.
+// A complete release needs `AYDER_REPOSITORY`, and Debian with make, gcc and the other architecture's C compiler.
 
 import { copyFile, mkdir, readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { $ } from "bun";
+import { parseArgs } from "node:util";
 import { build, findLiburing, hostTarget, TARGET_NAMES, writeChecksums } from "../build.ts";
 import { createDebianPackage } from "./debian.ts";
 import { notesOf } from "./notes.ts";
+import { repositoryAddress } from "./repository.ts";
+import { packForRegistry } from "./tarball.ts";
+import { executableComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const OUT = join(ROOT, "dist/release");
 const FILES = [
+  "LICENSE",
   "packaging/install.sh",
   "docs/operating/alerts.yml",
   "docs/operating/dashboard.json",
@@ -25,11 +29,24 @@ const FILES = [
 /** The Debian packages of the cross compilers. */
 const CROSS_COMPILERS = { x64: "gcc-x86-64-linux-gnu", arm64: "gcc-aarch64-linux-gnu" } as const;
 
+const { values } = parseArgs({ options: { complete: { type: "boolean", default: false } } });
 const { version } = await Bun.file(join(ROOT, "package.json")).json();
+const repository = repositoryAddress();
 await rm(OUT, { recursive: true, force: true });
 await mkdir(OUT, { recursive: true });
 const missing: string[] = [];
+if (repository === undefined)
+  missing.push("the repository's address in the notes and packages: set AYDER_REPOSITORY");
 
+/** Builds the executables whose target starts with `prefix`. */
+async function addExecutables(prefix: string): Promise<void> {
+  for (const target of TARGET_NAMES.filter((name) => name.startsWith(prefix))) {
+    await build([target]);
+    await copyFile(join(ROOT, `dist/ayder-${target}`), join(OUT, `ayder-${target}`));
+  }
+}
+
+await writeThirdParty(OUT, "ayder", await executableComponents());
 for (const architecture of ["x64", "arm64"] as const) {
   const isHost = hostTarget().includes(architecture);
   if ((await findLiburing(architecture)) === undefined) {
@@ -39,10 +56,7 @@ for (const architecture of ["x64", "arm64"] as const) {
     // An executable without liburing works, but is worth releasing only where it is the one at hand.
     if (!isHost) continue;
   }
-  for (const target of TARGET_NAMES.filter((name) => name.includes(architecture))) {
-    await build([target]);
-    await copyFile(join(ROOT, `dist/ayder-${target}`), join(OUT, `ayder-${target}`));
-  }
+  await addExecutables(`linux-${architecture}`);
   if (Bun.which("dpkg-deb") === null) {
     missing.push(`the Debian package for ${architecture}: it needs dpkg-deb`);
     continue;
@@ -50,12 +64,16 @@ for (const architecture of ["x64", "arm64"] as const) {
   const executable = join(ROOT, `dist/ayder-linux-${architecture}`);
   await createDebianPackage({ executable, architecture, directory: OUT, version, effort: 3 });
 }
+// The development builds for macOS contain no C library of ours, so they need no compiler.
+await addExecutables("darwin-");
 
-await $`npm pack --silent --ignore-scripts=false --pack-destination ${OUT}`.cwd(ROOT).quiet();
-await $`npm pack --silent --pack-destination ${OUT}`.cwd(join(ROOT, "dist/client")).quiet();
+// Packing the root builds `dist/client`, too.
+for (const folder of [ROOT, join(ROOT, "dist/client")])
+  await packForRegistry(folder, OUT, repository);
 for (const file of FILES) await copyFile(join(ROOT, file), join(OUT, basename(file)));
 const changelog = await Bun.file(join(ROOT, "CHANGELOG.md")).text();
-await Bun.write(join(OUT, "NOTES.md"), notesOf(changelog, version));
+await Bun.write(join(OUT, "NOTES.md"), notesOf(changelog, version, repository));
 await writeChecksums(OUT, (await readdir(OUT)).sort());
 console.log(`Release ${version}: ${OUT}`);
 for (const part of missing) console.log(`Missing: ${part}`);
+if (values.complete && missing.length > 0) process.exit(1);

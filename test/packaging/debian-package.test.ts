@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { createDebianPackage } from "../../packaging/debian.ts";
+import { NOTICES_FILE, SBOM_FILE } from "../../packaging/third-party.ts";
 import { hasTools, isAvailable } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 
@@ -36,6 +37,12 @@ describe.if(canPackage)("the Debian package", () => {
     });
   });
   afterAll(clean);
+
+  test("has the third-party licences and the SBOM", async () => {
+    const { text } = await run("dpkg-deb", "--contents", path);
+
+    for (const name of [NOTICES_FILE, SBOM_FILE]) expect(text).toContain(`/doc/ayder/${name}`);
+  });
 
   test.if(hasTools("lintian"))("lintian finds neither errors nor warnings", async () => {
     const { status, text } = await run("lintian", "--allow-root", "--fail-on", "warning", path);

@@ -5,6 +5,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import packageFile from "../../package.json" with { type: "json" };
+import { packForRegistry } from "../../packaging/tarball.ts";
+import { NOTICES_FILE, SBOM_FILE } from "../../packaging/third-party.ts";
 import { EXIT_CODES } from "../../src/lib/fatal.ts";
 import { hasTools, isAvailable } from "../support/available.ts";
 import { freePorts } from "../support/process/network.ts";
@@ -62,7 +64,14 @@ async function serve(folder: string, ayder: string) {
 }
 
 describe.if(hasNpm)("the npm package", () => {
-  beforeAll(() => run(ROOT, ["npm", "pack", "--pack-destination", work]), INSTALL_MS);
+  beforeAll(() => packForRegistry(ROOT, work, "https://git.example/owner/ayder"), INSTALL_MS);
+
+  test("names its repository, and is not private", async () => {
+    const manifest = JSON.parse(await run(work, ["tar", "-xOf", tarball, "package/package.json"]));
+
+    expect(manifest.repository.url).toBe("git+https://git.example/owner/ayder.git");
+    expect(manifest).not.toContainAnyKeys(["private", "scripts"]);
+  });
 
   const sources = [
     { name: "tarball", words: [tarball], isPossible: true },
@@ -96,6 +105,7 @@ describe.if(hasNpm)("the npm package", () => {
           "dist",
           "package.json",
         ]);
+        expect(visible("node_modules/ayder/dist/npm")).toContainValues([NOTICES_FILE, SBOM_FILE]);
       });
 
       test("exports the client library to Node", async () => {

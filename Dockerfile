@@ -8,19 +8,21 @@
 FROM oven/bun:1.4.5-debian AS build
 # For liburing, which is built from Debian's source package.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends gcc libc6-dev make debian-archive-keyring ca-certificates \
+ && apt-get install -y --no-install-recommends gcc libc6-dev make ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
 # The packages first: they change less often than the sources.
 COPY package.json bun.lock bunfig.toml ./
 RUN bun install --frozen-lockfile --ignore-scripts --omit=optional
 COPY tsconfig.json build.ts ./
+COPY packaging ./packaging
 COPY src ./src
 COPY docs ./docs
-COPY UPGRADING.md ./
+COPY UPGRADING.md LICENSE ./
 # `--build-arg AYDER_COMMIT=$(git rev-parse --short=12 HEAD)` puts the commit into `ayder version`.
 ARG AYDER_COMMIT
-RUN bun build.ts && mv dist/ayder-linux-* /usr/local/bin/ayder
+RUN bun build.ts && mv dist/ayder-linux-* /usr/local/bin/ayder \
+ && bun packaging/third-party.ts /notices && cp LICENSE /notices
 
 FROM debian:trixie-slim
 RUN useradd --system --uid 10001 --user-group --no-create-home --home-dir /data ayder \
@@ -31,6 +33,7 @@ LABEL org.opencontainers.image.title="ayder" \
       org.opencontainers.image.licenses="MIT" \
       org.opencontainers.image.revision="$AYDER_COMMIT"
 COPY --from=build /usr/local/bin/ayder /usr/local/bin/ayder
+COPY --from=build /notices /usr/share/doc/ayder
 USER ayder
 # Outside its container nobody reaches 127.0.0.1. Without RF_BEARER_TOKENS the node therefore needs RF_HTTP_INSECURE=1.
 ENV RF_HTTP_ADDR=0.0.0.0 RF_DATA_DIR=/data

@@ -16,6 +16,8 @@ x-node: &node
   stop_grace_period: 30s
   restart: unless-stopped
   read_only: true
+  # For `ayder import TOPIC -` and `ayder prove`. The node itself writes only to /data.
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 

@@ -1,0 +1,28 @@
+# Runs `.ci/run`, which needs root on Debian.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: node:20-bookworm
+      # Tests mount file systems, create network namespaces and use io_uring. `--init` reaps the nodes that they kill.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build the earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory '*'
+      - run: sh .ci/run

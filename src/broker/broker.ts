@@ -338,6 +338,11 @@ export class Broker {
     return this.#producer.leads.of(topicId, partition);
   }
 
+  /** The records that this node dropped as duplicates although their content differed. */
+  get differingDuplicates(): Readonly<Producer["differing"]> {
+    return this.#producer.differing;
+  }
+
   /** Whether so much waits to be applied that producers which can be paused should be. */
   get isBacklogged(): boolean {
     return this.replica.writes.unapplied.bytes > this.tuning.backlogBytes;

@@ -235,6 +235,7 @@ export class NodeProbe {
       /** Number of pairs of idempotent producer and partition, and of those that this node has forgotten for lack of room. */
       producers: state.producers.size,
       producerEvictions: this.#broker.sequences.evicted,
+      differingDuplicates: this.#broker.differingDuplicates.records,
     };
   }
 

@@ -19,6 +19,8 @@ const NO_DETAIL = new Uint8Array(0);
 export class Producer {
   readonly leads: TimeLeads;
   readonly rules: RecordRules;
+  /** The records that were dropped as duplicates although their content differed, and the topic and log time of the last. */
+  readonly differing = { records: 0, topic: "", atMs: -Infinity };
   readonly #replica: Replica;
   readonly #keys: Idempotency;
   readonly #rocket: RocketTopics;
@@ -123,7 +125,12 @@ export class Producer {
     if (this.#keys.isSame(known)) return DUPLICATE.yes;
     // The original request may have named this partition or left the choice to the broker: compare its fingerprint with both variants.
     this.#print(request, request.partition >= 0 ? -1 : known.partition);
-    return this.#keys.isSame(known) ? DUPLICATE.yes : DUPLICATE.differs;
+    if (this.#keys.isSame(known)) return DUPLICATE.yes;
+    const { differing } = this;
+    differing.records += request.count;
+    differing.topic = this.#replica.state.byId(request.topicId)?.name ?? "";
+    differing.atMs = this.#replica.time.now();
+    return DUPLICATE.differs;
   }
 
   /** Hashes all fields of a produce request into a fingerprint, which tells a retry from another request with the same idempotency key. */

@@ -1,10 +1,11 @@
 // Keeps what guards a request from being ignored: a dry run, an idempotency key in a header, a parameter that is misspelt.
 
-import { limits } from "../config/mod.ts";
+import { type Config, limits } from "../config/mod.ts";
 import { nearOf } from "../lib/nearest.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import type { Refusal } from "../model/errors.ts";
 import { invalidParameter } from "../model/invalid-parameter.ts";
+import type { Topic } from "../topics/mod.ts";
 import type { ParameterSchema } from "./schemas/check.ts";
 
 const DRY_RUN = /[?&]dry[-_]?run(?:=(?!(?:0|false|no|off)?(?:&|$))|&|$)/i;
@@ -51,9 +52,17 @@ export function urlWarnings(
 /** The header that works like `idempotency_key`, as the OpenAPI document describes it. */
 export const IDEMPOTENCY_HEADER = {
   name: "Idempotency-Key",
-  description: "The same as `idempotency_key`, which overrides it.",
+  description: "The same as `idempotency_key`, which overrides it. Rocket topics ignore it.",
   schema: { type: "string" },
 } as const;
+
+/** Like `idempotencyHeaderOf`, for a write of records or keys. Services pass their callers' headers on, so a topic that cannot deduplicate ignores it. */
+export const heededKeyOf = (
+  headers: Headers,
+  { compat }: Pick<Config, "compat">,
+  topic?: Pick<Topic, "mode">,
+): Result<Uint8Array | undefined, Refusal> =>
+  compat === "0.2" || topic?.mode === "rocket" ? succeed(undefined) : idempotencyHeaderOf(headers);
 
 /** The bytes of a request's `Idempotency-Key`, without the quotes that a structured field has; undefined if it has none. */
 export function idempotencyHeaderOf(headers: Headers): Result<Uint8Array | undefined, Refusal> {

@@ -553,4 +553,9 @@ const raftMetrics = ({ node }: MetricsSources) => [
     "Idempotent Kafka producers that the leader forgot within 24 hours of their last batch, because there were too many.",
     () => node().raft().producerEvictions,
   ),
+  counter(
+    "ayder_differing_duplicates_total",
+    "Records that the leader dropped because their idempotency key was known, although their content differed.",
+    () => node().raft().differingDuplicates,
+  ),
 ];

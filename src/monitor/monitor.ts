@@ -9,6 +9,7 @@ import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
 import { problemsOfHooks } from "./hook-problems.ts";
 import {
   problem,
+  problemsOfDuplicates,
   problemsOfMembers,
   problemsOfNode,
   problemsOfShares,
@@ -198,6 +199,7 @@ export class Monitor {
           hasTooManyKeys,
         }),
         ...problemsOfShares(node, survey.broker.shares),
+        ...problemsOfDuplicates(node, survey.broker),
         ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
         ...(bucket ? problemsOfBucket(node, bucket) : []),
       ],

@@ -1,5 +1,6 @@
 // The kinds of problems, and those that a node finds in itself and in the members of its cluster.
 
+import type { Broker } from "../broker/mod.ts";
 import { shownScope } from "../model/scopes.ts";
 import { isFull, usesOf } from "../model/share-usage.ts";
 import type { Shares } from "../model/shares.ts";
@@ -26,6 +27,7 @@ export const KINDS = {
   lag_growing: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
   queue_stuck: ["warning", "operating/monitoring#stuck-jobs"],
   transaction_open: ["warning", "operating/monitoring#open-transactions"],
+  duplicates_differ: ["warning", "operating/monitoring#problems"],
   dead_letters: ["warning", "concepts/queues#redrive"],
   queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],
   jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],
@@ -135,6 +137,14 @@ export function* problemsOfShares(node: string, shares: Shares): Iterable<Proble
     const message = `The shared table ${name} is full on ${node}. The scope ${scope} has most: ${part}.`;
     yield problem("table_full", { node, scope }, message);
   }
+}
+
+/** The problem of a node that has dropped a record with a known idempotency key and other content in the last hour. */
+export function* problemsOfDuplicates(node: string, broker: Broker): Iterable<Problem> {
+  const { topic, atMs } = broker.differingDuplicates;
+  if (broker.now() - atMs > DAY_MS / 24) return;
+  const message = `A record for ${topic} was not stored: a record with other content had the same idempotency key.`;
+  yield problem("duplicates_differ", { node, topic }, message);
 }
 
 /** The problems of members that are down or behind. */

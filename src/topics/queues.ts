@@ -177,6 +177,11 @@ export class QueueTable {
     this.#settlements.add(queue.id, partition, offset, tag);
   }
 
+  /** The work queues of a topic. */
+  ofTopic(topicId: number): Iterable<Queue> {
+    return this.#byName.get(topicId)?.values() ?? [];
+  }
+
   /** Creates a work queue, or changes its settings. */
   set(command: QueueSet, topicName: string): void {
     const { queueId, topicId, group, settings } = command;

@@ -209,7 +209,7 @@ export class Redrive {
         this.#passMarked(run);
         continue;
       }
-      const isWanted = matches(run.request.only, letter, origin);
+      const isWanted = matches(run.request.only, letter, origin, queue);
       const mayBeSent = queue === undefined || run.request.mayWrite(queue.topicName);
       // Without marks, which older nodes do not know, no letter behind a gap can be sent.
       if (!isWanted || !mayBeSent || (run.hasGap && !this.#parts.changes.mayReturn)) {
@@ -311,12 +311,13 @@ function matches(
   { topic, group, key, place }: LetterFilter = {},
   letter: PackedRecord,
   origin: Origin | undefined,
+  queue: Queue | undefined,
 ): boolean {
   const hasKey =
     key === undefined || (letter.key !== undefined && Buffer.compare(key, letter.key) === 0);
   const isOfQueue =
     (topic === undefined || topic === origin?.topic) &&
-    (group === undefined || group === origin?.group);
+    (group === undefined || group === origin?.group || group === queue?.group);
   const isAtPlace =
     place === undefined ||
     (place.partition === origin?.partition && place.offset === origin.offset);

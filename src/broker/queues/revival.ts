@@ -45,13 +45,18 @@ export class Revival {
     this.#read = read;
   }
 
-  /** The queue that a letter names; undefined unless that queue names the letter's topic, because anybody can write headers. */
+  /**
+   * The queue that a letter names, or its heir if it is deleted: the topic's newest queue with the same dead-letter topic.
+   * Undefined unless that queue names the letter's topic, because anybody can write headers.
+   */
   queueOf(origin: Origin, deadLetters: Topic): Queue | undefined {
     const { state } = this.#replica;
     const topic = state.byName(origin.topic);
     if (topic === undefined || topic.isBeingDeleted) return undefined;
-    const queue = state.queues.byName(topic.id, origin.group);
-    return queue?.settings.deadLetter === deadLetters.name ? queue : undefined;
+    const named = state.queues.byName(topic.id, origin.group);
+    return (named === undefined ? [...state.queues.ofTopic(topic.id)] : [named])
+      .filter(({ settings }) => settings.deadLetter === deadLetters.name)
+      .sort((one, other) => other.id - one.id)[0];
   }
 
   /** Whether the queue's topic still has a letter's job at its origin. A topic that was created again has other records there. */
@@ -91,7 +96,12 @@ export class Revival {
     if (topic === undefined) return succeed("skipped");
     const keyHash = keyHashOf(queue, letter.key);
     const isStored = believed.isStored && offset >= (topic.startOffset[partition] ?? 0);
-    if (isStored && this.#isUnsettled(queue, origin, keyHash)) return succeed("skipped");
+    if (isStored && this.#isUnsettled(queue, origin, keyHash)) {
+      if (queue.group === origin.group) return succeed("skipped");
+      // An heir that starts at the earliest record gets the job by itself.
+      batcher.open(moreBytes);
+      return succeed("held");
+    }
     const bytes = moreBytes + QUEUE_ADVANCED_BYTES;
     const isHeld = isStored && changes.mayReturn;
     if (isHeld) {
@@ -111,7 +121,8 @@ export class Revival {
     this.#uncountDead(queue, origin);
   }
 
-  #uncountDead(queue: Queue, { partition }: Origin): void {
+  #uncountDead(queue: Queue, { partition, group }: Origin): void {
+    if (queue.group !== group) return;
     const changes = this.#changes;
     const counted =
       partition < (this.#replica.state.byId(queue.topicId)?.partitions ?? 0) ? partition : 0;

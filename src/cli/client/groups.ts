@@ -62,10 +62,21 @@ function targetOf(text: string): string | object {
   if (/^[0-9]+$/.test(text)) return { offset: Number(text) };
   const time = pastTimeIn(text);
   if (time !== undefined) return { time_ms: resolveTime(time, Date.now()) };
+  const timeMs = spelledTimeIn(text);
+  if (!Number.isNaN(timeMs)) return { time_ms: timeMs };
   throw new FatalError(
     "invalid_arguments",
     `--to ${text}: must be earliest, latest, an offset, a time with the year first like 2025-06-01T12:00Z, or a time before now like 15m`,
   );
+}
+
+const MONTH_OR_YEAR_FIRST = /\b(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)|^\d{4}\/\d/i;
+const ZONE = /\b(?:UTC?|GMT|[ECMP][SD]T)\b|:\d\d(?: [AP]M)? ?(?:Z|[+-]\d)/i;
+
+/** Reads a time in which day and month cannot be confused, such as the output of `date`; NaN for any other text. Without a zone it is UTC. */
+function spelledTimeIn(text: string): number {
+  if (!MONTH_OR_YEAR_FIRST.test(text) || !/\b\d{4}\b/.test(text)) return Number.NaN;
+  return Date.parse(ZONE.test(text) ? text : `${text} UTC`);
 }
 
 function list(topic: string | undefined): Plan {

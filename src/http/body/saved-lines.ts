@@ -26,6 +26,8 @@ const TABLE = new RegExp(
   String.raw`^(?:.*\r?\n){0,3}${NAME}(?:([,;\t])${NAME}(?:\1${NAME}?)*\r?\n.*(?:\1(?! )|")|(?:, ${WORD}){2,}\r?\n.*, )`,
   "u",
 );
+/** The opening line of pretty-printed JSON. */
+const PRETTY = /^(?:\[ ?\{?|\{)\r?\n[ \t]*["{[\d-]/m;
 const SEPARATORS = [...Buffer.from(",;\t")];
 
 /** A body with one record per line, in UTF-8 if it is text. */
@@ -63,7 +65,10 @@ export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLin
     const newline = body.indexOf(NEWLINE, start);
     const head = body.subarray(start, start + TABLE_HEAD_BYTES);
     const isTable = SEPARATORS.some((byte) => head.includes(byte)) && TABLE.test(head.toString());
-    if (isTable || headers.get("content-type")?.startsWith("text/csv")) warnings.push(A_TABLE);
+    const hasBracket = head.includes(OPEN_LIST) || head.includes(OPEN_OBJECT);
+    const prettyAt = hasBracket ? head.toString("latin1").search(PRETTY) : -1;
+    if (prettyAt >= 0) warnings.push(jsonInText(1 + lineFeedsBetween(body, 0, start + prettyAt)));
+    else if (isTable || headers.get("content-type")?.startsWith("text/csv")) warnings.push(A_TABLE);
     else if (line[0] !== QUOTE && body[newline + 1] === OPEN_OBJECT && body[newline + 2] === QUOTE)
       warnings.push(A_TITLE);
   } else if (mayNeedJoining(line)) {
@@ -74,6 +79,9 @@ export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLin
     warnings.push(ONE_ARRAY);
   return succeed({ body, warnings });
 }
+
+const jsonInText = (line: number): string =>
+  `The body looks like pretty-printed JSON from line ${line} on, but begins with other text, so each line was stored as a record. Send only the JSON`;
 
 const brokenJson = (line: number): string =>
   `The body looks like pretty-printed JSON, but is not valid in line ${line}, so each line was stored as a record. Send one record per line`;

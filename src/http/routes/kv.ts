@@ -7,7 +7,7 @@ import { type Refusal, refuse } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
 import type { KvWrite } from "../../model/kv.ts";
 import { type Grant, namespaceRefusal, scopeOfGrant } from "../../serving/mod.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { keyPlaceOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { confirmed, namedKeys, pageOfKeys, shownValue } from "../reply/key-page.ts";
@@ -231,7 +231,9 @@ class KeyWriter implements WriteHandler {
         invalidParameter("add", by ?? "", "must be a whole number, and excludes a body and renew"),
       );
     const named =
-      isRenewal || idempotencyKey ? succeed(idempotencyKey) : idempotencyHeaderOf(headers);
+      isRenewal || idempotencyKey
+        ? succeed(idempotencyKey)
+        : heededKeyOf(headers, this.#services.config);
     if (!named.ok) return named;
     const { timing = false, timeout_ms: timeoutMs } = query.value;
     const write = {

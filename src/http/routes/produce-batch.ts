@@ -14,7 +14,7 @@ import {
   writableTopic,
 } from "../../serving/mod.ts";
 import { type BatchRead, type BatchSteps, readBatch } from "../body/batch-reader.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { delayWarning } from "../record-headers.ts";
 import { type ReplyMaker, resultsReply } from "../reply/replies.ts";
 import type { Params, Route, RouteDoc } from "../route.ts";
@@ -80,7 +80,7 @@ class BatchHandler implements WriteHandler {
     if (invalid !== undefined) return invalid;
     const key = query.idempotencyKey
       ? succeed(query.idempotencyKey)
-      : idempotencyHeaderOf(request.headers);
+      : heededKeyOf(request.headers, config, broker.topic(name));
     if (!key.ok) return key.error;
     query.idempotencyKey = key.value;
     const read = this.#read(request, body);

@@ -15,7 +15,7 @@ import {
 } from "../../model/record.ts";
 import { tooLarge, topicRefusal, valueBytesMaxOf, writableTopic } from "../../serving/mod.ts";
 import { noSuchPartition } from "../../topics/mod.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { singleReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
@@ -70,7 +70,9 @@ function take(
   if (!query.ok) return query.error;
   const misspelt = urlWarnings(request.url, ProduceEncodedQuery, true);
   if (!misspelt.ok) return misspelt.error;
-  const named = idempotencyHeaderOf(request.headers);
+  const { topic: name = "" } = params;
+  const topic = writableTopic(broker, name);
+  const named = heededKeyOf(request.headers, config, topic);
   if (!named.ok) return named.error;
   const record = recordIn(body);
   if (record === undefined) return INVALID;
@@ -80,8 +82,6 @@ function take(
       "limit_exceeded",
       `${tooManyHeaders(record.headerCount)}, unless the token has the scope admin for all topics`,
     );
-  const { topic: name = "" } = params;
-  const topic = writableTopic(broker, name);
   if (topic === undefined) return refuse("topic_not_found");
   const { partition = -1, ack, timeout_ms: timeoutMs, timing = false } = query.value;
   if (partition >= topic.partitions) return noSuchPartition(topic, partition);

@@ -17,7 +17,7 @@ import {
 import { noSuchPartition } from "../../topics/mod.ts";
 import { type Lines, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import {
   attributeText,
   delayHeaderOf,
@@ -125,13 +125,16 @@ class ProduceHandler implements WriteHandler {
     const { topic: topicName = "" } = params;
     const query = this.#query;
     const hasOthers = hasOtherHeaders(request.headers);
-    const invalid =
-      readProduceQuery(request.url, query, this.#isBatch) ??
-      (hasOthers ? readIdempotencyHeader(request.headers, query) : undefined);
+    const invalid = readProduceQuery(request.url, query, this.#isBatch);
     if (invalid !== undefined) return invalid;
+    const topic = broker.topic(topicName);
+    if (hasOthers && query.idempotencyKey === undefined && request.headers.has("idempotency-key")) {
+      const key = heededKeyOf(request.headers, config, topic);
+      if (!key.ok) return key.error;
+      query.idempotencyKey = key.value;
+    }
     if (query.traits?.isNull && body.length > 0) return NOT_EMPTY;
     const timeoutMs = timeoutOf(query.timeoutMs, config);
-    const topic = broker.topic(topicName);
     if (topic === undefined || topic.isBeingDeleted === true) {
       const refusal =
         whyNotCreated(this.#services, topicName, query) ?? this.#refusalOfBody(body, request);
@@ -237,14 +240,6 @@ const hasOtherHeaders = (headers: Headers): boolean =>
   (headers as Headers & { readonly count: number }).count > USUAL_HEADERS ||
   !headers.has("content-length") ||
   !headers.has("host");
-
-function readIdempotencyHeader(headers: Headers, query: ProduceQuery): Refusal | undefined {
-  if (query.idempotencyKey !== undefined || !headers.has("idempotency-key")) return undefined;
-  const key = idempotencyHeaderOf(headers);
-  if (!key.ok) return key.error;
-  query.idempotencyKey = key.value;
-  return undefined;
-}
 
 /**
  * The HTTP headers that are stored with a request's records: `record-*` without the prefix, the trace context, and

@@ -70,6 +70,7 @@ function runSql(
     form,
     warnings: unitWarnings("since_ms", query.since_ms),
     keepsFormulas,
+    hasBareLineFeeds: services.config.compat === "0.2",
     tableBytesMax: Math.floor(services.config.queryBytesMax * TABLE_MEMORY_SHARE),
   } as const;
   return answerByProcess(services, call, {

@@ -19,7 +19,7 @@ import { isLabel, isName, NAME_RULE } from "../../topics/mod.ts";
 import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
 import { scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { isKey } from "../key-path.ts";
 import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
 import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
@@ -79,7 +79,7 @@ class Transactor implements WriteHandler {
     if (!query.ok) return query.error;
     const misspelt = urlWarnings(request.url, TransactionQuery, true);
     if (!misspelt.ok) return misspelt.error;
-    const named = idempotencyHeaderOf(request.headers);
+    const named = heededKeyOf(request.headers, config);
     if (!named.ok) return named.error;
     const read = this.#read(request, body);
     if (read === undefined) {

@@ -267,3 +267,23 @@ test("while a node of the cluster is older, a redrive appends marked copies and 
   expect(redrive(jobs)).toMatchObject({ redriven: 1, copied: 1 });
   expect([finish(jobs, "ack", other), finish(jobs, "ack")]).toEqual([[], [1]]);
 });
+
+test.each(["earliest", "latest"] as const)(
+  "the letter of a deleted queue goes once to the queue that replaces it from the %s job",
+  (from) => {
+    const jobs = new Jobs({ deadLetter: "dead" });
+    const { node } = jobs;
+    const other = addQueue(jobs, "jobs", "other");
+    jobs.put("order");
+    finish(jobs, "ack", other);
+    finish(jobs, "reject");
+    node.good(node.broker.deleteGroup(QUEUE));
+    const heir = { topic: "jobs", group: "new" };
+    node.good(node.broker.queues.set({ ...heir, settings: { deadLetter: "dead" }, from }));
+
+    expect(redrive(jobs, heir)).toEqual({ redriven: 1, copied: 0, skipped: 0, more: false });
+
+    expect([finish(jobs, "ack", heir), finish(jobs, "ack", other)]).toEqual([[0], []]);
+    expect(finish(jobs, "ack", heir)).toEqual([]);
+  },
+);

@@ -123,16 +123,24 @@ test.each([
   ["7", { offset: 7 }],
   ["2025-06-01 12:00", { time_ms: Date.UTC(2025, 5, 1, 12) }],
   ["2025-06-01T12:00+02", { time_ms: Date.UTC(2025, 5, 1, 10) }],
+  ["Thu May  1 10:00:00 UTC 2025", { time_ms: Date.UTC(2025, 4, 1, 10) }],
+  ["Thu May  1 10:00:00 PM +03 2025", { time_ms: Date.UTC(2025, 4, 1, 19) }],
+  ["May 1, 2025", { time_ms: Date.UTC(2025, 4, 1) }],
+  ["2025/05/01 10:00", { time_ms: Date.UTC(2025, 4, 1, 10) }],
 ])("a group is reset to %s", (text, to) => {
   expect(resetTo(text)).toMatchObject({ to });
 });
 
-test.each(["01/06/2025", "03.04.2025", "2025-04-31", "offset 2007"])(
-  "a reset to %s is refused",
-  (text) => {
-    expect(() => resetTo(text)).toThrow("year first");
-  },
-);
+test.each([
+  "01/06/2025",
+  "03.04.2025",
+  "2025-04-31",
+  "offset 2007",
+  "May 1",
+  "May 1 10:00 IST 2025",
+])("a reset to %s is refused", (text) => {
+  expect(() => resetTo(text)).toThrow("year first");
+});
 
 test.each([
   ["ns", "."],

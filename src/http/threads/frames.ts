@@ -48,7 +48,7 @@ export const TO_HTTP = {
   broken: 5,
   /** Frame that tells an HTTP thread to disable the idle timeout of a request's connection. Field: request number. */
   keepOpen: 6,
-  /** Frame that answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid, its `max.message.bytes`. Bytes: topic name. */
+  /** Frame that answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid, its `max.message.bytes`, 1 for a rocket topic. Bytes: topic name. */
   topic: 7,
   /** Frame that acknowledges an HTTP thread's flow-control frame: the main thread has read all requests before it. Field: that frame's byte count. */
   window: 8,

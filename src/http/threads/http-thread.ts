@@ -329,7 +329,7 @@ export class HttpThread {
         this.#requests.freeWindow(first);
         return;
       case TO_HTTP.topic:
-        this.#broker.learn(text(from + byteCount), first, second, third);
+        this.#broker.learn(text(from + byteCount), first, second, third, numbers[at + 3] === 1);
         return;
       default:
         this.#logger.error("unknown_frame", { kind });

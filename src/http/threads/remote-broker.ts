@@ -50,14 +50,14 @@ export class RemoteBroker implements WriteBroker {
     this.#send();
   }
 
-  learn(name: string, id: number, state: number, batchBytesMax = Infinity): void {
+  learn(name: string, id: number, state: number, batchBytesMax: number, isRocket: boolean): void {
     // Bound the cache of topic ids, so that creating and deleting topics endlessly cannot fill the memory.
     if (this.#topics.size >= limits.TOPICS_MAX) this.#topics.clear();
     const view = {
       id,
       name,
       partitions: PARTITIONS_UNKNOWN,
-      mode: "sealed",
+      mode: isRocket ? "rocket" : "sealed",
       createdMs: 0,
       settings: { batchBytesMax },
     } as const;

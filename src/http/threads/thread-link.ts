@@ -306,6 +306,7 @@ export class ThreadLink implements WriteOwner {
     this.out.numbers[this.out.at] = topic.id;
     this.out.numbers[this.out.at + 1] = this.#shared.topicsState;
     this.out.numbers[this.out.at + 2] = this.#services.broker.topicSettings(topic.id).batchBytesMax;
+    this.out.numbers[this.out.at + 3] = Number(topic.mode === "rocket");
     this.out.bytes.set(name, this.out.from);
     this.send();
   }

@@ -47,12 +47,13 @@ describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
   test("a rocket topic ignores the header, and refuses the parameter", async () => {
     await using node = await start({ RF_HTTP_THREADS }, "rocket");
 
-    for (const [path, bodyOf] of WRITES) {
+    // An HTTP thread serves a topic by itself only from the second request on.
+    for (const [path, bodyOf] of [...WRITES, ...WRITES]) {
       await node.client.post(path, bodyOf("x"), KEYED);
       expect((await node.client.post(`${path}?idempotency_key=a`, bodyOf("x"))).status).toBe(400);
     }
 
-    expect([await node.count(), await node.csv()]).toEqual([3, "n\r\n3\r\n"]);
+    expect([await node.count(), await node.csv()]).toEqual([6, "n\r\n3\r\n"]);
   });
 
   test("records that are dropped although they differ are counted, and are a problem", async () => {

@@ -9,6 +9,7 @@ const ROOT = join(import.meta.dir, "../../..");
 /** A line of `test/releases.txt`, with its binary. */
 export interface Release {
   readonly version: string;
+  readonly commit: string;
   readonly featureLevel: number;
   readonly program: readonly string[];
   readonly isBuilt: boolean;
@@ -18,8 +19,8 @@ export const RELEASES: readonly Release[] = readFileSync(join(ROOT, "test/releas
   .split("\n")
   .filter((line) => /^\d/.test(line))
   .map((line) => {
-    const [version = "", , level] = line.split(" ");
+    const [version = "", commit = "", level] = line.split(" ");
     const binary = join(ROOT, `dist/ayder-${version}`);
     const isBuilt = isAvailable(`release ${version} (test/build-previous.sh)`, existsSync(binary));
-    return { version, featureLevel: Number(level), program: [binary], isBuilt };
+    return { version, commit, featureLevel: Number(level), program: [binary], isBuilt };
   });

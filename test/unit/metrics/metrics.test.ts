@@ -286,20 +286,13 @@ async function expectAccepted(kind: "rules" | "config", text: string): Promise<v
   expect(check.exitCode, check.stdout.toString() + check.stderr.toString()).toBe(0);
 }
 
-test("the reference lists exactly the rules of alerts.yml, which use only existing metrics", async () => {
+test("every rule of alerts.yml has a summary, and uses only existing metrics", async () => {
   const page = await Bun.file("docs/reference/metrics.md").text();
   const rules = await Bun.file("docs/operating/alerts.yml").text();
-  const rows = page.slice(page.indexOf("## Alerts")).matchAll(/^\| `(.+?)` \| (\d+) ([mh]) \|/gm);
-  const documented = Array.from(
-    rows,
-    ([, expression, count, unit]) => `${expression} for ${count}${unit}`,
-  );
-  const found = rules.matchAll(/expr: (.+)\n +for: (\w+)/g);
+  const alerts = rules.split("- alert: ").slice(1);
 
-  expect(documented.length).toBeGreaterThan(10);
-  expect(Array.from(found, ([, expression, time]) => `${expression} for ${time}`)).toEqual(
-    documented,
-  );
+  expect(alerts.length).toBeGreaterThan(10);
+  expect(alerts.filter((alert) => !/summary: ".+"/.test(alert))).toEqual([]);
   expect(await unknownNames(rules)).toEqual([]);
   await expectAccepted("rules", rules);
   await expectAccepted("config", /^```yaml\n([\s\S]*?)^```$/m.exec(page)?.[1] ?? "");

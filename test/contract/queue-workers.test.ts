@@ -1,4 +1,4 @@
-// Tests the sample workers of the documentation page "Background jobs": each processes every message, and retries a failed one.
+// Tests the sample workers of the documentation page "Work queues": each processes every message, and retries a failed one.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";

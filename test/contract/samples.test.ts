@@ -19,6 +19,7 @@ const WITH_SETUP = "test/contract/samples-with-setup.test.ts runs it";
 const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: string])[] = [
   ["STYLE.md", "assert(", "it is a line of the source code"],
   ["CONTRIBUTING.md", "npm test", "it runs all tests"],
+  ["RELEASING.md", "", "the commands build and publish a release"],
   ["README.md", "npm test", "it runs all tests"],
   ["README.md", "import { Ayder }", "test/client/readme.test.ts runs it"],
   ["docs/concepts/javascript.md", "", "test/client/package.test.ts runs the program"],

@@ -5,6 +5,7 @@ import { readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
 import { version } from "../../package.json";
+import { FEATURE_LEVEL } from "../../src/model/features.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { RELEASES } from "../support/process/releases.ts";
 import { DIFFERENCES, type Edit, OLD_MANUAL } from "./differences.ts";
@@ -75,8 +76,11 @@ async function check(file: string, upgrading: string): Promise<string[]> {
 try {
   await $`git archive ${release.commit} | tar -x -C ${tree}`.cwd(ROOT);
   symlinkSync(join(ROOT, "node_modules"), join(tree, "node_modules"));
-  // The tests expect the version of their package from the binary.
+  // The tests expect their own version and feature level from the binary.
   edit("package.json", [[`"version": "${release.version}"`, `"version": "${version}"`]]);
+  edit("src/model/features.ts", [
+    [`FEATURE_LEVEL = ${release.featureLevel}`, `FEATURE_LEVEL = ${FEATURE_LEVEL}`],
+  ]);
   for (const [file, edits] of Object.entries(OLD_MANUAL)) edit(file, edits);
   const upgrading = readFileSync(join(ROOT, "UPGRADING.md"), "utf8");
   const files = [...new Bun.Glob("test/**/*.test.ts").scanSync(tree)]

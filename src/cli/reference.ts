@@ -9,12 +9,11 @@ const HEAD = `# Command line
 
 Every command has \`--help\`. Every command except \`serve\` has \`--json\`; for \`serve\`, RF_LOG_FORMAT selects the form of log messages.
 Commands report errors on standard error. With \`--json\` they also print \`{"ok":false,"error":"...","message":"..."}\` on standard output, where \`error\` is a fixed name.
-The exit status is 64 for wrong arguments and 10 for unusable files. The message for an unknown option suggests the most similar known option.
+The [exit status](exit-statuses.md) is 64 for wrong arguments and 10 for unusable files.
 Commands print colours and progress only on a terminal. \`NO_COLOR\` turns colours off.
 On a terminal, client commands and error messages show control characters as escapes such as \`\\u001b\`, also with \`--raw\`. Pipes and files get the exact bytes.
 Words of a fixed list may have any letter case. A switch may have a value: \`true\`, \`false\`, \`yes\` or \`no\`, as in \`--dry-run=no\`. Words after \`--\` are not options.
 The address of a node in \`--url\` may have a path, for a proxy that serves the node there.
-[Exit statuses](exit-statuses.md) lists all of them.
 
 \`ayder docs command-line\` generates this page from the table of commands.
 `;
@@ -27,10 +26,8 @@ const COMMON = [
   ),
 ].map(rowOf);
 
-const TABLE_HEAD = ["| argument | meaning |", "| --- | --- |"];
-
 function rowOf([name, option]: readonly [string, Option]): string {
-  return `| \`${optionText(name, option)}\` | ${explain(option)} |`;
+  return `- \`${optionText(name, option)}\`: ${explain(option)}`;
 }
 
 /** The text of `docs/reference/command-line.md`. */
@@ -38,19 +35,18 @@ export function describeCommands(): string {
   const sections = COMMAND_LIST.map(([name, facts]) => {
     const lines = [`## ayder ${name}`, "", facts.summary];
     if (facts.details !== undefined) lines.push(facts.details);
-    lines.push("", ...TABLE_HEAD);
-    for (const word of facts.arguments)
-      lines.push(`| \`${argumentText(word)}\` | ${explain(word)} |`);
+    const rows = facts.arguments.map((word) => `- \`${argumentText(word)}\`: ${explain(word)}`);
     const common: string[] = [];
     for (const entry of Object.entries(allOptionsOf(name))) {
+      if (entry[0] === "help") continue;
       const row = rowOf(entry);
       if (COMMON.includes(row)) common.push(`\`--${entry[0]}\``);
-      else lines.push(entry[1].isRequired ? row.replace(/\|$/, "Required. |") : row);
+      else rows.push(entry[1].isRequired ? `${row} Required.` : row);
     }
-    lines.push(`| ${common.join(", ")} | [Common options](#common-options). |`);
-    lines.push("", "```sh", ...facts.examples, "```");
+    if (common.length > 0) rows.push(`- [Common options](#common-options): ${common.join(", ")}.`);
+    lines.push("", ...rows, "", "```sh", ...facts.examples, "```");
     return lines.join("\n");
   });
-  const common = ["## Common options", "", ...TABLE_HEAD, ...COMMON].join("\n");
+  const common = ["## Common options", "", ...COMMON].join("\n");
   return `${HEAD}\n${[common, ...sections].join("\n\n")}\n`;
 }

@@ -6,7 +6,8 @@ const HEAD = `# Configuration
 
 Flags override environment variables, which override a TOML file (\`--config PATH\`), which overrides the defaults.
 In the file, write a name in lower case, with or without \`rf_\`: \`data_dir = "/var/lib/ayder"\`.
-Sizes take a unit: \`64MiB\` is 64 × 1024² bytes, and \`64MB\` is 64 × 1000². So do durations: \`500ms\`, \`1h30m\`, \`7d\`. In the file, both need quotes.
+Numbers are whole. Sizes may have a unit: KiB, MiB and GiB (steps of 1024), or kB, MB and GB (steps of 1000). So may durations: \`500ms\`, \`10s\`, \`1h30m\`, \`7d\`. In the file, both then need quotes.
+For 0 and 1, a switch also takes no and yes, false and true, or off and on.
 Words such as \`yes\` or \`debug\` take any letter case. The file and PEM files may be in UTF-8 or UTF-16, with any line ends.
 The node drops quotes, spaces and line ends around a value. It keeps them, and warns, in \`RF_HA_SECRET\` and in the path of a directory or file that exists under exactly that name. A token in quotes is valid with and without them.
 The node checks all settings at start and reports all problems at once.
@@ -33,13 +34,21 @@ export const describeSettings = (): readonly SettingFacts[] =>
     return { variable, description, range, fallback: defaultOf(variable), flag };
   });
 
+/** A range without the spellings of units and switches, which the head of the page gives once. */
+const shortRange = (range: string): string =>
+  range
+    .replace(/^a whole number from /, "")
+    .replace(/, or such a size .*/, " bytes")
+    .replace(/, or such a duration .*/, " ms")
+    .replace(/^0 or 1, also .*/, "0 or 1");
+
 /** The text of \`docs/reference/configuration.md\`. */
 export function describeConfig(): string {
   const sections = describeSettings().map(({ variable, description, range, fallback, flag }) => {
-    const lines = [`## ${variable}`, "", description, "", `- Range: ${range}`];
-    if (fallback !== undefined) lines.push(`- Default: \`${fallback}\``);
-    if (flag !== undefined) lines.push(`- Flag: \`${flag}\``);
-    return lines.join("\n");
+    const facts = [`Range: ${shortRange(range)}.`];
+    if (fallback !== undefined) facts.push(`Default: \`${fallback}\`.`);
+    if (flag !== undefined) facts.push(`Flag: \`${flag}\`.`);
+    return [`## ${variable}`, description, facts.join(" ")].join("\n\n");
   });
   return `${HEAD}\n${sections.join("\n\n")}\n`;
 }

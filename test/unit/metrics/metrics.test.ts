@@ -104,8 +104,8 @@ test("every metric has a help text, a type and a row in the reference", async ()
   const printed = [...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(
     ([, name, type]) => `${name} ${type}`,
   );
-  const documented = [...reference.matchAll(/^\| `(\w+)` \| (\w+) \|/gm)].map(
-    ([, name, type]) => `${name} ${type}`,
+  const documented = [...reference.matchAll(/^- `(\w+)`(?: \((\w+)\))?:/gm)].map(
+    ([, name = "", type]) => `${name} ${type ?? (name.endsWith("_total") ? "counter" : "gauge")}`,
   );
 
   expect(printed.sort()).toEqual(documented.sort());

@@ -69,9 +69,9 @@ const MEASURES: Readonly<Record<string, readonly [string, string, string, number
   ],
 };
 
-function rowOf([name = "", ours, other, ratio = ""]: readonly string[]): string[] {
+function rowOf([name = "", ours, other]: readonly string[]): string[] {
   const [title, baseline, unit, digits] = MEASURES[name] ?? [name, "", "", 2];
-  return [title, unit, figure(ours, digits), baseline, figure(other, digits), ratio];
+  return [`${title}, ${unit}`, figure(ours, digits), baseline, figure(other, digits)];
 }
 
 /** The costs of a bucket on the benchmarks page. */
@@ -86,7 +86,7 @@ export const bucket: Part = (results) => {
   return withCommands(summaries, [
     `MinIO runs on loopback, on the same cores as the nodes and the load. Records are JSON events of about 200 bytes. Latencies are of 1,000 requests a second beside batches of 10 MB/s; a node with a bucket and one without have ${counted(rounds, "turn")} of ${seconds} s each. Latencies vary widely between runs. The whole history is ${figure(10 * Number(history.settings["local-mib"]))} MiB.`,
     table({
-      header: ["measure", "unit", "with a bucket", "baseline", "its figure", "ratio"],
+      header: ["measure", "with a bucket", "baseline", "its figure"],
       rows: summaries.flatMap(({ rows }) => rows.map(rowOf)),
     }),
   ]);

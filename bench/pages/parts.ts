@@ -90,7 +90,7 @@ const quietTopic = partOf<{ rows: readonly Reading[] }>("quiet-topic", ({ settin
     table({
       header: [
         "reader",
-        ...sizes.map((size) => `processor ms, ${size}`),
+        ...sizes.map((size) => `CPU ms, ${size}`),
         `growth of peak memory, ${sizes.at(-1)}`,
       ],
       rows: [...Map.groupBy(rows, ({ reader }) => reader)].map(([reader, readings]) => [

@@ -21,19 +21,11 @@ const SETTINGS: Readonly<Record<string, string>> = {
 
 /** The table of one section of the comparison. */
 export const standingRows = (standings: readonly Standing[]): Rows => ({
-  header: [
-    "",
-    "records/s",
-    "lowest - highest",
-    "CPU µs per record",
-    "p50 ms",
-    "p99 ms",
-    "to Ayder",
-  ],
+  header: ["", "records/s", "lowest–highest", "CPU µs per record", "p50 ms", "p99 ms", "to Ayder"],
   rows: standings.map((standing) => [
     standing.name,
     figure(standing.recordsPerSecond),
-    `${figure(standing.lowest)} - ${figure(standing.highest)}`,
+    `${figure(standing.lowest)}–${figure(standing.highest)}`,
     figure(standing.cpuMicrosecondsPerRecord, standing.cpuMicrosecondsPerRecord < 10 ? 2 : 1),
     milliseconds(standing.p50),
     milliseconds(standing.p99),

@@ -75,7 +75,7 @@ test("settings that exceed the memory get a warning, which lower settings remove
   const lower = { RF_ROCKET_BYTES: String(64 * MIB), RF_IDEMPOTENCY_KEYS_MAX: "100000" };
 
   expect(load(512).warnings).toEqual([
-    expect.stringContaining("take 792 MiB, but the machine or container has 512 MiB"),
+    expect.stringContaining("take 798 MiB, but the machine or container has 512 MiB"),
   ]);
   expect(load(512, lower).warnings).toEqual([]);
   expect(load(2048, { RF_QUERY_BYTES: String(4096 * MIB) }).warnings).toEqual([

@@ -64,6 +64,8 @@ const SEARCH_FROM: Record<ClusterBug, number> = {
   schedule_progress_apart: 2,
   schedule_pending_ignored: 18,
   schedule_survives_topic: 2,
+  hook_pending_ignored: 2,
+  hook_forgotten_early: 3,
 };
 /** Number of seeds within which a planted bug must be found. */
 const BUG_SEEDS_MAX = 400;
@@ -155,6 +157,38 @@ describe("simulations of several nodes", () => {
     const firings = ["timers", "periods", "crons", "late", "skips", "runs", "restored"];
     const others = ["cancelled", "gone", "limit_exceeded", "disk_full", "redirect_to_leader"];
     expect([...firings, ...others].filter((what) => !reached[what])).toEqual([]);
+  });
+
+  test("store each event of a webhook once in its period, and forget it afterwards", () => {
+    const reached = new Set<string>();
+    for (const seed of [3, 4, 7]) {
+      const world = new ClusterWorld(seed, { isPlain: true, hasHooks: true });
+      world.run();
+      const { counts, ledger } = world.hooks ?? {};
+      for (const [what, count] of Object.entries({ ...counts, ...ledger?.counts }))
+        if (count > 0) reached.add(what);
+      if (world.nodes.some(({ copies }) => copies > 0)) reached.add("resync");
+    }
+    const repeats = ["atOnce", "late", "nextLeader", "redirect_to_leader", "storedAgain"];
+    expect([...reached]).toContainValues([...repeats, "expired", "gone", "overloaded", "resync"]);
+  });
+
+  test("keep the codecs of records through a re-sync, compaction, compression and a repair", () => {
+    const features = { compresses: true, hasCompaction: true, hasTransactions: true };
+    const world = new ClusterWorld(2, {
+      isPlain: true,
+      hasQueues: false,
+      hasCodecs: true,
+      ...features,
+    });
+    world.run();
+    expect([
+      world.clients.produces.some(({ stored, codec }) => stored !== undefined && codec !== 0),
+      world.ledger.compacted.recordsOf(0).some(({ codec }) => codec !== 0),
+      world.nodes.some(({ copies }) => copies > 0),
+      (world.compaction?.holes ?? 0) > 0,
+      (world.compressed?.counts.repairs ?? 0) > 0,
+    ]).not.toContain(false);
   });
 
   test("compress sealed files through crashes, and repair a flipped bit in one", () => {

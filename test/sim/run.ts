@@ -12,6 +12,8 @@
 //   --epochs               with --cluster: every seed has a group of Kafka's consumer protocol
 //   --steer                with --cluster: every seed has time limits, rates, pauses and discards of work queues
 //   --schedules            with --cluster: clients set, cancel and run schedules and timers
+//   --hooks                with --cluster: senders of webhooks deliver and repeat events
+//   --codecs               with --cluster: records name the codec of their producer
 //   --zstd                 with --cluster: nodes compress their sealed files, die meanwhile, and get a flipped bit in one
 //   --noqueues             with --cluster: no work queues, as in the seeds of cluster-seeds.txt; likewise --noproducers
 //   --bucket               with --cluster: every seed has a bucket
@@ -49,6 +51,8 @@ const { values } = parseArgs({
     epochs: { type: "boolean" },
     steer: { type: "boolean" },
     schedules: { type: "boolean", default: false },
+    hooks: { type: "boolean", default: false },
+    codecs: { type: "boolean", default: false },
     zstd: { type: "boolean", default: false },
     noqueues: { type: "boolean", default: false },
     noproducers: { type: "boolean", default: false },
@@ -118,6 +122,8 @@ function clusterRun(name: string | undefined): Run {
     hasEpochMembers: values.epochs,
     hasSteering: values.steer,
     hasSchedules: values.schedules,
+    hasHooks: values.hooks,
+    hasCodecs: values.codecs,
     compresses: values.zstd,
     hasBucket: values.bucket,
     ...(bug && optionsFor(bug)),
@@ -188,6 +194,8 @@ function report(result: SeedResult, withTrace: boolean): number {
     "epochs",
     "steer",
     "schedules",
+    "hooks",
+    "codecs",
     "zstd",
     "noqueues",
     "noproducers",

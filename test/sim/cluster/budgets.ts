@@ -115,6 +115,7 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     queues: state.queues.size,
     "messages of queues": state.queues.heldCount,
     "bytes of schedules": state.schedules.bytes,
+    "events of webhooks": broker.hooks.usage.events,
     keys: kv.liveCount,
     "bytes of keys": kv.liveBytes,
     deadlines: kv.deadlineCount,

@@ -5,6 +5,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";
+import { withHooks } from "./hooks.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
@@ -34,6 +35,10 @@ export interface Demands {
   readonly hasSchedules?: boolean;
   /** Likewise. */
   readonly compresses?: boolean;
+  /** Likewise. */
+  readonly hasHooks?: boolean;
+  /** Likewise. */
+  readonly hasCodecs?: boolean;
   readonly hasBucket?: boolean;
   readonly hasCompaction?: boolean;
 }
@@ -55,6 +60,8 @@ export function planOf(prng: Prng, demands: Demands): ClusterPlan {
   if (demands.hasEpochMembers ?? isDrawn("epoch group", 0.2))
     plan = { ...plan, hasEpochMembers: true, memberShare: Math.max(plan.memberShare, 0.3) };
   if (demands.hasSchedules) plan = withSchedules(plan, prng.fork("schedule plan"));
+  if (demands.hasHooks) plan = withHooks(plan, prng.fork("hook plan"));
+  if (demands.hasCodecs) plan = { ...plan, hasCodecs: true };
   if (demands.compresses) plan = withCompressedFiles(plan, prng.fork("compression plan"));
   if (demands.isPlain) return plan;
   const pick = picker(prng.fork("circumstances"));

@@ -357,6 +357,7 @@ export class Clients {
     const topic = this.#pick(alive);
     if (this.#world.isHealed) this.#produce(client, topic);
     else if (this.#world.schedules?.isNext() === true) this.#world.schedules.begin(client);
+    else if (this.#world.hooks?.isNext() === true) this.#world.hooks.begin(client);
     else if (this.#world.compaction?.isNext() === true) this.#world.compaction.begin(client);
     else if (this.#world.hoarders.isNext()) this.#world.hoarders.begin(client);
     else if (this.#rockets.isNext()) this.#rockets.begin(client);

@@ -18,6 +18,7 @@ export interface KeyedRecord {
   readonly transaction?: Verdict | undefined;
   readonly key: string;
   readonly value: string | null;
+  readonly codec: number;
 }
 
 /** Decodes the record at the cursor. */
@@ -26,6 +27,7 @@ export const keyedRecordAt = (cursor: RecordCursor): KeyedRecord => ({
   value: cursor.isNull
     ? null
     : decodeText(cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd)),
+  codec: cursor.codec,
 });
 
 export class CompactedLedger {

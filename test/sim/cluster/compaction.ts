@@ -7,6 +7,7 @@ import { emptyRequest } from "../../../src/model/produce.ts";
 import { RecordCursor, traitsOf } from "../../../src/model/record.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
+import { drawCodec, recordOf } from "./codecs.ts";
 import { COMPACTED, type KeyedRecord, keyedRecordAt } from "./compacted-ledger.ts";
 import type { ClusterNode } from "./node.ts";
 import { withHistory } from "./packs.ts";
@@ -126,7 +127,7 @@ export class CompactedCalls {
     const value = prng.chance(0.3) ? null : `${this.#writes}`.padEnd(prng.below(300), ".");
     const count = value === null || value.length < 2 || prng.chance(0.7) ? 1 : 2;
     const what = `update ${this.#writes} of ${key} in ${topicId}/${partition}`;
-    const request = {
+    const plain = {
       ...emptyRequest(),
       topicId,
       partition,
@@ -137,6 +138,14 @@ export class CompactedCalls {
       ranges: count === 1 ? undefined : Int32Array.of(0, 1, 0, value?.length ?? 0),
       count,
     };
+    const codec = drawCodec(this.#world);
+    const encoded = (text: string | null): Uint8Array =>
+      recordOf(plain.key, undefined, text === null ? null : encodeText(text), codec);
+    const body = Buffer.concat([value?.slice(0, 1) ?? null, value].slice(-count).map(encoded));
+    const request =
+      codec === 0
+        ? plain
+        : { ...plain, body, ranges: undefined, traits: undefined, isEncoded: true };
     clients.start(client, {
       what,
       isRepeatable: false,
@@ -151,7 +160,7 @@ export class CompactedCalls {
           ({ firstOffset }) => {
             const stored = ledger.compacted.recordsOf(partition)[firstOffset + count - 1];
             claim(
-              stored?.key === key && stored.value === value,
+              stored?.key === key && stored.value === value && stored.codec === codec,
               `${what} is not at ${firstOffset}`,
             );
           },
@@ -216,7 +225,7 @@ export class CompactedCalls {
       stable.flatMap((record, at) => (isAborted(record) ? [] : [[record.key, at]])),
     );
     const lastShown = stable.findLastIndex((record) => !isAborted(record));
-    for (const [offset, { key, value }] of records.slice(0, end).entries()) {
+    for (const [offset, { key, value, codec }] of records.slice(0, end).entries()) {
       if (offset < floor) continue;
       const read = found.get(offset);
       if (isAborted(records[offset])) {
@@ -231,7 +240,10 @@ export class CompactedCalls {
         this.holes += 1;
         continue;
       }
-      claim(read.key === key && read.value === value, `${where} has another record at ${offset}`);
+      claim(
+        read.key === key && read.value === value && read.codec === codec,
+        `${where} has another record at ${offset}`,
+      );
       if (offset === lastOffset || records[lastOffset]?.value !== null) continue;
       claim(
         lastOffset >= purgedTo,

@@ -21,11 +21,15 @@ import { modeNumber, TopicsState } from "../../../src/topics/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
+import { HOOKED_TOPICS } from "./hook-ledger.ts";
 import type { Produce } from "./operations.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
 import type { Verdict } from "./readable.ts";
 import { TIMED_TOPICS } from "./schedule-ledger.ts";
 import { TransactionLedger } from "./transaction-ledger.ts";
+
+/** The topics whose records have a model of their own. */
+const JUDGED_APART = [...TIMED_TOPICS, ...HOOKED_TOPICS];
 
 /** A log entry that at least one node has applied. */
 export interface LedgerEntry {
@@ -199,7 +203,7 @@ export class Ledger {
         if (commands.topicId === this.deadLettersId) this.#deadLetters(commands, bytes, data);
         else if (commands.topicId === this.compacted.id)
           this.compacted.chunk(commands, bytes, data);
-        else if (!TIMED_TOPICS.includes(this.state.byId(commands.topicId)?.name ?? ""))
+        else if (!JUDGED_APART.includes(this.state.byId(commands.topicId)?.name ?? ""))
           this.#chunk(commands, bytes, data, header.index);
         data += commands.chunkDataBytes;
       } else if (commands.kind === COMMAND.groupCommitted) this.#commit(commands);
@@ -280,7 +284,7 @@ export class Ledger {
         produce.stored = { partition, firstOffset: known.records.length, index };
       }
       claim(
-        produce.isRecord(place, value, cursor),
+        produce.isRecord(place, value, cursor) && cursor.codec === produce.codec,
         `Produce ${produce.id} has other bytes at ${known.records.length} of ${where}`,
       );
       const transaction =
@@ -395,7 +399,7 @@ export class Ledger {
         claim(this.byName(command.name) === undefined, `Topic ${command.name} was created twice`);
         if (
           command.mode === modeNumber("rocket") ||
-          [COMPACTED, DEAD_LETTERS, ...TIMED_TOPICS].includes(command.name)
+          [COMPACTED, DEAD_LETTERS, ...JUDGED_APART].includes(command.name)
         )
           this.#otherTopics.add(command.topicId);
         if (command.mode === modeNumber("rocket")) {
@@ -403,7 +407,7 @@ export class Ledger {
           this.rocketId = command.topicId;
           return;
         }
-        if (command.name === COMPACTED || TIMED_TOPICS.includes(command.name)) return;
+        if (command.name === COMPACTED || JUDGED_APART.includes(command.name)) return;
         if (command.name === DEAD_LETTERS) {
           this.deadLettersId = command.topicId;
           return;

@@ -32,6 +32,8 @@ export class Produce {
   readonly delayMs: number;
   /** Set if the records belong to a transaction of Kafka's. */
   transaction: { readonly number: number } | undefined;
+  /** The `CODEC` that its records name. */
+  codec = 0;
   /** Whether a simulated client still waits for the reply to this produce request. */
   isOpen = false;
   /** Outcome of the produce request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */

@@ -128,6 +128,9 @@ export interface ClusterPlan {
   /** Whether work queues get time limits, rates, pauses and discards. */
   readonly hasSteering: boolean;
   readonly hasSchedules: boolean;
+  readonly hasHooks?: boolean;
+  /** Whether the records of Kafka's producers and of the compacted topic may name a codec. */
+  readonly hasCodecs?: boolean;
   readonly hasCompaction: boolean;
   /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
   readonly changesPolicy: boolean;

@@ -21,6 +21,7 @@ import { SegmentLog } from "../../../src/log/mod.ts";
 import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
 import type { TransactionKey } from "../../../src/model/transaction.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
+import { HOOK_BUGS } from "./planted-hooks.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { STEERING_BUGS } from "./planted-steering.ts";
@@ -122,6 +123,7 @@ export const STALLS = {
   ...READER_BUGS,
   ...STEERING_BUGS,
   ...SCHEDULE_BUGS,
+  ...HOOK_BUGS,
   ...COMPRESSION_BUGS,
 } satisfies Record<string, Stall>;
 

@@ -76,6 +76,7 @@ export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
   hasEpochMembers: bug.startsWith("epoch_"),
   hasSteering: bug.startsWith("steering_"),
   hasSchedules: bug.startsWith("schedule_"),
+  hasHooks: bug.startsWith("hook_"),
   compresses: bug.startsWith("compressed_"),
   hasProducers: bug.startsWith("producer_"),
 });

@@ -6,9 +6,9 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { putRecord, recordSize } from "../../../src/model/record.ts";
 import type { Produced } from "../outcomes.ts";
 import { claim } from "../shadow.ts";
+import { drawCodec, recordOf } from "./codecs.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import { type ClusterNode, urlOf } from "./node.ts";
 import { Produce } from "./operations.ts";
@@ -67,7 +67,7 @@ export class IdempotentProducers {
   constructor(world: ClusterWorld, prng: Prng, isWanted: boolean) {
     this.#world = world;
     this.#prng = prng;
-    const length = isWanted && prng.chance(0.4) ? 1 + prng.below(3) : 0;
+    const length = isWanted && (prng.chance(0.4) || world.plan.hasCodecs) ? 1 + prng.below(3) : 0;
     this.#producers = Array.from({ length }, () => ({
       nextMs: prng.below(500),
       stream: undefined,
@@ -187,12 +187,12 @@ export class IdempotentProducers {
     });
     produce.calledAt = trace.step;
     clients.produces.push(produce);
-    const body = new Uint8Array(
-      produce.sizes.reduce((sum, size) => sum + recordSize(-1, -1, size), 0),
+    produce.codec = drawCodec(this.#world);
+    const body = Buffer.concat(
+      produce.sizes.map((_, place) =>
+        recordOf(undefined, undefined, produce.value(place), produce.codec),
+      ),
     );
-    let at = 0;
-    for (const [place, size] of produce.sizes.entries())
-      at = putRecord(body, at, undefined, undefined, produce.value(place), 0, size);
     const fields = { topicId: topic.id, partition, body, count, producerId, epoch, sequence };
     const batch = { produce, encoded: { ...emptyEncodedBatch(), ...fields } };
     stream.sequence = (sequence + count) % SEQUENCES;

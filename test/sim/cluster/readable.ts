@@ -37,12 +37,14 @@ export function checkedRead(
     claim(slice.baseOffset <= next && end > next, `${where} does not go on at ${next}`);
     for (cursor.open(slice).skipTo(next); cursor.next(); next++) {
       passTo(cursor.offset);
-      const { produce, place = 0, transaction } = records[next] ?? {};
+      const { produce, place = 0, transaction, copiedFor } = records[next] ?? {};
       const value = slice.bytes.subarray(cursor.valueStart, cursor.valueEnd);
       claim(
         produce?.isRecord(place, value, cursor) === true,
         `${where} has at ${next} not what produce ${produce?.id} put there`,
       );
+      const codec = copiedFor === undefined ? produce.codec : 0;
+      claim(cursor.codec === codec, `${where} has at ${next} codec ${cursor.codec}, not ${codec}`);
       const { state = "committed" } = transaction ?? {};
       claim(state === "committed", `${where} shows ${next}, which is ${state}`);
     }

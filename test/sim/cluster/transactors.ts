@@ -9,9 +9,10 @@ import { fail, type Result, succeed } from "../../../src/lib/result.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { encodeHeaders, putRecord, recordSize, traitsOf } from "../../../src/model/record.ts";
+import { encodeHeaders } from "../../../src/model/record.ts";
 import type { ProducerEpoch } from "../../../src/model/transactional-id.ts";
 import { claim } from "../shadow.ts";
+import { drawCodec, recordOf } from "./codecs.ts";
 import { COMPACTED, TRANSACTION_HEADER } from "./compacted-ledger.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";
@@ -318,10 +319,11 @@ export class Transactors {
     });
     produce.calledAt = trace.step;
     produce.transaction = one;
+    produce.codec = drawCodec(this.#world);
     clients.produces.push(produce);
     one.produces.push(produce);
     const records = produce.sizes.map((_, place) =>
-      recordOf(undefined, undefined, produce.value(place)),
+      recordOf(undefined, undefined, produce.value(place), produce.codec),
     );
     return this.#writing(run, topic.id, partition, records, (firstOffset) => {
       if (produce.fate !== "stored") produce.returnedAt = trace.step;
@@ -339,7 +341,7 @@ export class Transactors {
     const { key } = this.#any([{ key: COMPACTED }, ...records.slice(-20)]);
     const value = this.#prng.chance(0.3) ? null : encodeText(`t${one.number}`.padEnd(99, "."));
     const headers = encodeHeaders([[TRANSACTION_HEADER, `${one.number}`]]);
-    const record = recordOf(encodeText(key), headers, value);
+    const record = recordOf(encodeText(key), headers, value, drawCodec(this.#world));
     return this.#writing(run, compacted.id ?? 0, partition, [record], (offset) =>
       claim(records[offset]?.transaction === one, `Transaction ${one.number} is not at ${offset}`),
     );
@@ -370,17 +372,6 @@ export class Transactors {
     };
     return { name: "batch", mayBeLate: sender.isVersionTwo, send };
   }
-}
-
-function recordOf(
-  key: Uint8Array | undefined,
-  headers: Uint8Array | undefined,
-  value: Uint8Array | null,
-): Uint8Array {
-  const traits = traitsOf(value === null, false, -1);
-  const { length } = value ?? NO_BYTES;
-  const bytes = new Uint8Array(64 + recordSize(key?.length ?? -1, headers?.length ?? -1, length));
-  return bytes.subarray(0, putRecord(bytes, 0, key, headers, value ?? NO_BYTES, 0, length, traits));
 }
 
 const positioning = (sender: Transactor, { name }: LedgerTopic, offset: number): Request => ({

@@ -23,6 +23,7 @@ import { CompactedCalls } from "./compaction.ts";
 import { CompressedFiles } from "./compressed-files.ts";
 import { ClusterFaults } from "./faults.ts";
 import { Hoarders } from "./hoarders.ts";
+import { HookCalls } from "./hooks.ts";
 import { Invariants } from "./invariants.ts";
 import { checkNode, judge } from "./judge.ts";
 import { Ledger, observeApplied } from "./ledger.ts";
@@ -73,6 +74,7 @@ export class ClusterWorld {
   /** Random number generator for work queue requests. */
   readonly queuePrng: Prng;
   readonly consumerPrng: Prng;
+  readonly codecPrng: Prng;
   readonly clients: Clients;
   readonly members: MemberClient;
   readonly transactors: Transactors | undefined;
@@ -81,6 +83,7 @@ export class ClusterWorld {
   readonly compaction: CompactedCalls | undefined;
   readonly backup: BackupJudge | undefined;
   readonly schedules: ScheduleCalls | undefined;
+  readonly hooks: HookCalls | undefined;
   readonly compressed: CompressedFiles | undefined;
   readonly hoarders: Hoarders;
   readonly budgets = new Budgets(this);
@@ -135,6 +138,7 @@ export class ClusterWorld {
     this.rocketPrng = prng.fork("rockets");
     this.queuePrng = prng.fork("queues");
     this.consumerPrng = prng.fork("consumers");
+    this.codecPrng = prng.fork("codecs");
     this.clients = new Clients(this, prng.fork("workload"));
     this.members = new MemberClient(this, prng.fork("members"));
     if (this.plan.hasTransactions)
@@ -151,6 +155,7 @@ export class ClusterWorld {
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
     if (this.plan.hasSchedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
+    if (this.plan.hasHooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
     if (this.plan.limits.compresses)
       this.compressed = new CompressedFiles(this, prng.fork("compressed"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
@@ -179,9 +184,10 @@ export class ClusterWorld {
       if (!this.plan.isFormed) this.#form();
       const { durationMs, eventsMax } = this.plan;
       while (this.now < durationMs && this.trace.step < eventsMax)
-        this.#event(this.schedules?.isUnderWay ?? true);
+        this.#event((this.schedules ?? this.hooks)?.isUnderWay ?? true);
       this.#heal();
       this.schedules?.finish();
+      this.hooks?.finish();
       this.#rest();
       this.recovery.upgrade();
       this.recovery.run();

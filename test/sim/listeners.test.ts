@@ -31,6 +31,10 @@ test("the requests of one team change nothing of another team that uses the same
   }
 }, 120_000);
 
+test("a node that was removed answers a request of Kafka with the longest timeout (seed 52)", () => {
+  expect(runListenerSeed(52).failure).toBeUndefined();
+});
+
 test("a seed repeats exactly, although the handlers use promises, clocks and timers", () => {
   const traces = (): unknown[] =>
     [1, 2, 3, 4, 5, 6].map((seed) => runListenerSeed(seed, { keepTrace: true }).lines);

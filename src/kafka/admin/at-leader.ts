@@ -13,6 +13,8 @@ import { WireWriter } from "../wire/writer.ts";
 
 /** Milliseconds between two attempts. */
 const AGAIN_MS = 50;
+/** Longest search for a leader, whatever the request's timeout: a node that was removed never finds one. */
+const SEARCH_MS_MAX = 60_000;
 /** Most characters of base64 in a request and in a reply. They must fit into one message between nodes. */
 const REQUEST_LENGTH_MAX = 4_194_304;
 const REPLY_LENGTH_MAX = 50_331_648;
@@ -79,7 +81,8 @@ async function carryOut<Request, Reply>(
   if (call.broker.featureLevel < FEATURE.kafkaRelay || body.length > REQUEST_LENGTH_MAX)
     return here();
   const { timeoutMs = 0 } = given as { readonly timeoutMs?: number };
-  const untilMs = performance.now() + (timeoutMs > 0 ? timeoutMs : config.writeTimeoutMs);
+  const waitMs = timeoutMs > 0 ? Math.min(timeoutMs, SEARCH_MS_MAX) : config.writeTimeoutMs;
+  const untilMs = performance.now() + waitMs;
   const leftMs = (): number => untilMs - performance.now();
   const there = async (): Promise<Given<Reply> | undefined> => {
     const reply = await askLeader(call, declared.key, body, leftMs());

@@ -127,8 +127,16 @@ export class Listeners {
       this.#connections.delete(connection);
       client.closed();
     };
+    let unread = Buffer.alloc(0);
     const write = (bytes: Uint8Array): number => {
-      client.receive(Buffer.from(bytes));
+      // A reply may take several writes, and a client reads whole frames.
+      unread = Buffer.concat([unread, bytes]);
+      let whole = 0;
+      while (whole + 4 <= unread.length && whole + 4 + unread.readInt32BE(whole) <= unread.length)
+        whole += 4 + unread.readInt32BE(whole);
+      const frames = unread.subarray(0, whole);
+      unread = unread.subarray(whole);
+      if (whole > 0) client.receive(frames);
       return bytes.length;
     };
     const nothing = (): void => undefined;

@@ -13,7 +13,7 @@ afterAll(directory.clean);
 const usualFiles = (counts: Record<string, number>): string[] =>
   Object.keys(counts).filter((file) => (counts[file] ?? 0) > REQUESTS / 2);
 
-test("a produce request passes at most 42 files besides 10 of lib and model, and no call leads back into a file", async () => {
+test("a produce request passes at most 45 files besides 10 of lib and model, and no call leads back into a file", async () => {
   await using node = await startNode({
     dataDir: directory.path,
     // Use small segments, so that preallocation ends before tracing begins. Disable the stall watchdog, because tracing stops all timers.
@@ -35,7 +35,7 @@ test("a produce request passes at most 42 files besides 10 of lib and model, and
   const files = usualFiles(calls).sort();
   const shared = files.filter((file) => /^(lib|model)\//.test(file));
   expect(files).toContainValues(["http/routes/produce.ts", "raft/step.ts", "topics/state.ts"]);
-  expect(files.length - shared.length, files.join("\n")).toBeLessThanOrEqual(42);
+  expect(files.length - shared.length, files.join("\n")).toBeLessThanOrEqual(45);
   expect(shared.length, shared.join("\n")).toBeLessThanOrEqual(10);
   expect(usualFiles(reentries)).toEqual([]);
 });

@@ -1,6 +1,6 @@
 // The work queues of a simulated cluster according to the committed log entries: a simple model that checks every lease,
 // settlement, dead letter and redrive. It knows the rules, and nothing of how the leader decides. Each queue gets each record
-// once, and again only for a dead letter of its own; a reader by offset sees a second one only after the first was deleted.
+// once, and again only for a dead letter of its own or of a deleted queue; a reader by offset sees a second one only after the first was deleted.
 
 import { viewOf } from "../../../src/lib/bytes.ts";
 import type { EntryHeader } from "../../../src/log/mod.ts";
@@ -47,18 +47,16 @@ export interface LedgerQueue {
 
 /** A dead letter that no redrive has taken yet. */
 interface Letter {
-  /** Topic, group, and the request and place of the job's record. */
+  /** Topic, and the request and place of the job's record. */
   readonly job: string;
-  readonly topic: LedgerTopic | undefined;
+  readonly group: string;
+  readonly queue: LedgerQueue | undefined;
   readonly partition: number;
   readonly offset: number;
 }
 
-const jobOf = (
-  topic: string,
-  group: string,
-  { produce, place }: Omit<LedgerRecord, "timeMs">,
-): string => `${topic} ${group} ${produce.id}/${place}`;
+const jobOf = (topic: string, { produce, place }: Omit<LedgerRecord, "timeMs">): string =>
+  `${topic} ${produce.id}/${place}`;
 
 /** Whether a queue must hand out a record. */
 const isFor = ({ group }: LedgerQueue, record: LedgerRecord | undefined): boolean =>
@@ -171,7 +169,7 @@ export class QueueLedger {
       `${what} is a copy for another queue, or not committed`,
     );
     if (command.kind === COMMAND.messageHeld && queue.settled.delete(name)) {
-      const letter = this.#takeLetter(jobOf(queue.topic.name, queue.group, record));
+      const letter = this.#takeLetter(jobOf(queue.topic.name, record), queue.group);
       claim(letter !== undefined, `${what} comes back at ${header.index} without a dead letter`);
       queue.redriven.add(name);
       this.counts.held += 1;
@@ -260,21 +258,30 @@ export class QueueLedger {
     if (isExtended && spanMs === limitMs) this.counts.cutShort += 1;
   }
 
-  #takeLetter(job: string): Letter | undefined {
-    const at = this.#letters.findIndex((letter) => letter.job === job);
-    return at < 0 ? undefined : this.#letters.splice(at, 1)[0];
+  /** Takes a job's letter of the queue itself, or else one of a deleted queue, which the topic's other queues inherit. */
+  #takeLetter(
+    job: string,
+    group: string,
+    fits: (letter: Letter) => boolean = () => true,
+  ): Letter | undefined {
+    const letters = this.#letters.filter((letter) => letter.job === job && fits(letter));
+    const taken =
+      letters.find((letter) => letter.group === group) ??
+      letters.find(({ queue }) => queue?.topic.isAlive !== true || !this.#queues.has(queue.id));
+    if (taken !== undefined) this.#letters.splice(this.#letters.indexOf(taken), 1);
+    return taken;
   }
 
   /** Checks a record that a redrive has appended to a topic. @param mayReturn Whether the feature level lets it use the original. */
   copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">, mayReturn: boolean): void {
-    const job = jobOf(topic.name, copy.copiedFor ?? "", copy);
-    const isGone = (letter: Letter): boolean =>
-      letter.topic !== topic || letter.offset < (topic.partitions[letter.partition]?.floor ?? 0);
-    const at = this.#letters.findIndex(
-      (letter) => letter.job === job && (!mayReturn || isGone(letter)),
+    const job = jobOf(topic.name, copy);
+    const isGone = ({ queue, partition, offset }: Letter): boolean =>
+      queue?.topic !== topic || offset < (topic.partitions[partition]?.floor ?? 0);
+    const letter = this.#takeLetter(job, copy.copiedFor ?? "", (one) => !mayReturn || isGone(one));
+    claim(
+      letter !== undefined,
+      `Job ${job} is appended again for ${copy.copiedFor} without a dead letter whose record is gone`,
     );
-    claim(at >= 0, `Job ${job} is appended again without a dead letter whose record is gone`);
-    this.#letters.splice(at, 1);
     this.counts.copied += 1;
   }
 
@@ -328,8 +335,9 @@ export class QueueLedger {
     if (queue !== undefined) this.#copies.add(origin);
     const view = viewOf(value);
     this.#letters.push({
-      job: `${of.get("origin_topic")} ${of.get("origin_group")} ${view.getUint32(0, true)}/${view.getUint32(4, true)}`,
-      topic: queue?.topic,
+      job: `${of.get("origin_topic")} ${view.getUint32(0, true)}/${view.getUint32(4, true)}`,
+      group: of.get("origin_group") ?? "",
+      queue,
       partition: Number(of.get("origin_partition")),
       offset: Number(of.get("origin_offset")),
     });

@@ -112,11 +112,12 @@ test.each([
 
 test("each kind of problem is documented, and links to a heading that exists", () => {
   const textOf = (path = "") => MANUAL.find((page) => page.path === path)?.markdown ?? "";
+  const [critical, warnings] = textOf("operating/monitoring").split("These are warnings:");
   for (const [code, [severity, docs]] of Object.entries(KINDS)) {
     const [path, name = ""] = docs.split("#");
     const headings = [...textOf(path).matchAll(/^#+ (.*)$/gm)];
     expect(headings.map(([, text = ""]) => anchor(text))).toContain(name);
-    expect(textOf("operating/monitoring")).toContain(`| \`${code}\` | ${severity} |`);
+    expect(severity === "critical" ? critical : warnings).toContain(`- \`${code}\`: `);
   }
 });
 

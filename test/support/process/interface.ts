@@ -112,12 +112,12 @@ export async function commandNames(program: readonly string[]): Promise<readonly
   const names = settings.flatMap(({ variable, flag }) =>
     flag === undefined ? [variable] : [variable, flag],
   );
-  for (const section of (await print("docs", "command-line")).split(/^## /m).slice(1)) {
-    const [command = ""] = section.split("\n", 1);
+  for (const [, name = ""] of (await print("help")).matchAll(/^ {2}([a-z][\w-]*) {2}/gm)) {
+    const [command, help] = [`ayder ${name}`, await print("help", name)];
     names.push(command);
-    for (const [cell] of section.matchAll(/^\| `--[^|]*/gm))
-      for (const [flag] of cell.matchAll(/--[\w-]+/g)) names.push(`${command} ${flag}`);
-    for (const [, words = ""] of section.matchAll(/^\| `\[?<.*\(([\w, -]+ or [\w-]+)\) \|$/gm))
+    for (const [, flag] of help.matchAll(/^ {2}(?:-\w, )?(--[\w-]+)/gm))
+      names.push(`${command} ${flag}`);
+    for (const [, words = ""] of help.matchAll(/^ {2}\[?<.*\(([\w, -]+ or [\w-]+)\)$/gm))
       names.push(...words.split(/, | or /).map((word) => `${command} ${word}`));
   }
   return names;

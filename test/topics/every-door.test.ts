@@ -324,8 +324,8 @@ describe(`any bytes, seed ${seed}`, () => {
     expectAll(
       letters.map((letter, i) => ({
         ...letter,
-        // A letter has six more headers.
-        header_list: letter.header_list?.slice(0, -6),
+        // A letter has seven more headers.
+        header_list: letter.header_list?.slice(0, -7),
         headers: Object.fromEntries(
           Object.entries(letter.headers ?? {}).filter(([name]) => isSent(i, name)),
         ),

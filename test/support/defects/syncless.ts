@@ -8,11 +8,7 @@ const ROOT = join(import.meta.dir, "../../..");
 /** Per source file: the code of each fsync call, and the code that replaces it in the build without syncs. */
 const CUTS: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
   "ffi-uring.ts": [["fsync: 3", "fsync: 0"]],
-  "disk-worker.ts": [["fdatasyncSync(descriptor)", "undefined"]],
-  "files.ts": [
-    ["fsyncSync(descriptor);", ";"],
-    ['this.#with(name, "r+", fsyncSync)', "undefined"],
-  ],
+  "platform.ts": [["sync: fsyncSync, syncData: fdatasyncSync", "sync() {}, syncData() {}"]],
 };
 
 /** Bundles the program without syncs. @throws Error if a source file no longer contains the expected sync. */

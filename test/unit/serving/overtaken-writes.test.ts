@@ -191,7 +191,8 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "a list of schedules",
     http("readBarrier", "GET", `${T}/schedules`),
     "ok",
-    "ok",
+    // The barrier may be confirmed between the deletion and the creation.
+    "ok or topic_not_found",
     "ok or redirect_to_leader or not_leader",
   ],
   ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", "timeout"],

@@ -1,4 +1,4 @@
-// The replies of one connection on their way to the socket. Records are sent from the buffers in which they were built.
+// The replies of one connection on their way to the socket. Lent bytes are sent from their own buffers.
 
 import { buffers } from "./buffers.ts";
 import type { WireWriter } from "./wire/writer.ts";
@@ -6,12 +6,15 @@ import type { WireWriter } from "./wire/writer.ts";
 /** The pieces of replies that a socket has not taken yet. */
 export class Output {
   #pieces: Uint8Array[];
+  /** The writer's buffer, until the pieces that lie in it are sent or copied. */
+  #borrowed: ArrayBufferLike | undefined;
   /** The memory that the pieces keep. */
   bytes = 0;
 
   /** Takes what a writer has. `send` must follow before the writer is used again. */
   constructor(writer: WireWriter) {
     this.#pieces = writer.pieces();
+    this.#borrowed = writer.bytes.buffer;
   }
 
   get isSent(): boolean {
@@ -31,8 +34,11 @@ export class Output {
       whole += 1;
     }
     pieces.splice(0, whole);
-    if (this.bytes > 0) return hasMoved;
-    this.#pieces = pieces.map((piece) => (buffers.has(piece) ? piece : new Uint8Array(piece)));
+    if (this.#borrowed === undefined) return hasMoved;
+    this.#pieces = pieces.map((piece) =>
+      piece.buffer === this.#borrowed ? new Uint8Array(piece) : piece,
+    );
+    this.#borrowed = undefined;
     for (const piece of this.#pieces) this.bytes += piece.buffer.byteLength;
     return hasMoved;
   }

@@ -8,9 +8,9 @@ import { CODE } from "../codes.ts";
 import { isListed } from "../topics.ts";
 import {
   bool,
-  bytes,
   int16,
   int32,
+  lentBytes,
   list,
   listOf,
   nullable,
@@ -152,8 +152,8 @@ export const DESCRIBE_GROUPS = api({
         instanceId: since(4, nullable(string)),
         clientId: string,
         clientHost: string,
-        metadata: bytes,
-        assignment: bytes,
+        metadata: lentBytes,
+        assignment: lentBytes,
       }),
       operations: since(3, withDefault(NO_OPERATIONS, int32)),
     }),

@@ -9,6 +9,7 @@ import {
   int8,
   int16,
   int32,
+  lentBytes,
   list,
   listOf,
   nullable,
@@ -106,7 +107,11 @@ export const JOIN_GROUP = api({
     leaderId: string,
     skipsAssignment: since(9, bool),
     memberId: string,
-    members: listOf({ memberId: string, instanceId: since(5, nullable(string)), metadata: bytes }),
+    members: listOf({
+      memberId: string,
+      instanceId: since(5, nullable(string)),
+      metadata: lentBytes,
+    }),
   }),
   handle({ reason: _, ...request }, call: ConnectionCall) {
     const { memberId, instanceId, sessionMs, rebalanceMs } = request;

@@ -152,7 +152,7 @@ export const string = sized<string>("", 16, () => ({
 }));
 /** Bytes. The decoded value is a view of the request: copy it to keep it. */
 export const bytes = sized<Uint8Array>(NO_BYTES, 32, () => RAW);
-/** The records of a reply to Fetch. */
+/** Bytes of a reply that stay as they are until it is sent. See `WireWriter.lend`. */
 export const lentBytes = sized<Uint8Array>(NO_BYTES, 32, () => ({
   ...RAW,
   write: (writer, value) => writer.lend(value),

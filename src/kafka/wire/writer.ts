@@ -4,6 +4,9 @@ import { buffers } from "../buffers.ts";
 import { POOLED_BYTES_MIN } from "../tuning.ts";
 
 const TWO_32 = 2 ** 32;
+/** A lent piece costs a system call. Once a message has so many copied bytes, that pays for smaller pieces too. */
+const COPIED_BYTES_MAX = 1_048_576;
+const LENT_BYTES_MIN = 4096;
 /** Up to this many characters, a loop is faster than a native call. */
 export const SHORT_TEXT_MAX = 48;
 
@@ -26,9 +29,12 @@ export class WireWriter {
     this.bytes = bytes;
   }
 
-  /** Like `raw`, but takes over a buffer of `buffers`, and leaves a large piece in it. Only `pieces` has that piece then. */
+  /**
+   * Like `raw`, for bytes that stay as they are until they are sent. A large piece is not copied, and only `pieces` has it. A buffer
+   * of `buffers` is taken over.
+   */
   lend(piece: Uint8Array): void {
-    if (piece.length >= POOLED_BYTES_MIN && buffers.has(piece)) {
+    if (piece.length >= (this.length < COPIED_BYTES_MAX ? POOLED_BYTES_MIN : LENT_BYTES_MIN)) {
       this.#lent.push({ at: this.length, piece });
       this.lentBytes += piece.length;
     } else {

@@ -3,7 +3,10 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/config/mod.ts";
 import { buffers } from "../../../src/kafka/buffers.ts";
+import { DESCRIBE_GROUPS } from "../../../src/kafka/groups/directory.ts";
+import { JOIN_GROUP } from "../../../src/kafka/groups/membership.ts";
 import { Output } from "../../../src/kafka/output.ts";
+import { WireReader } from "../../../src/kafka/wire/reader.ts";
 import { WireWriter } from "../../../src/kafka/wire/writer.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 
@@ -47,6 +50,38 @@ test("each socket gets the bytes of its own reply, while others reuse the writer
 
   expect(seen.size).toBeLessThan(500);
 });
+
+test.each([5000, 40_000])(
+  "a reply that describes 1,000 members of %i bytes copies 1 MiB",
+  (size) => {
+    const members = Array.from({ length: 1000 }, (_, i) => ({
+      memberId: `m${i}`,
+      metadata: Buffer.alloc(size, i),
+    }));
+    const form = { version: 5, isFlexible: false };
+    const replies = [
+      [JOIN_GROUP, { members }],
+      [DESCRIBE_GROUPS, { groups: [{ members }] }],
+    ] as const;
+    for (const [{ reply }, value] of replies) {
+      const writer = new WireWriter();
+      reply.encoder(form)(writer, value);
+      const output = new Output(writer);
+      output.send({ write: () => 0 });
+      const sent: Uint8Array[] = [];
+      output.send({ write: (bytes) => sent.push(bytes) && bytes.length });
+
+      const own = new Set<ArrayBufferLike>(members.map(({ metadata }) => metadata.buffer));
+      const copied = Buffer.concat(sent.filter(({ buffer }) => !own.has(buffer)));
+      expect(copied.length).toBeLessThan(1.1 * 2 ** 20);
+      const reader = new WireReader();
+      reader.reset(Buffer.concat(sent));
+      const decoded = reply.decoder(form)(reader);
+      const [shown] = "groups" in decoded ? decoded.groups : [decoded];
+      expect(shown.members.every((one, i) => members[i].metadata.equals(one.metadata))).toBe(true);
+    }
+  },
+);
 
 test("idle buffers have a limit, and go when none is needed", () => {
   for (const buffer of Array.from({ length: 40 }, () => buffers.take(1 << 20)))

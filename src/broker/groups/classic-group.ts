@@ -80,6 +80,9 @@ export class ClassicGroup {
   readonly #promised = new Map<string, number>();
   /** The number of subscribers by topic; under undefined, those that may read any topic. */
   readonly #topics = new Map<string | undefined, number>();
+  /** The number of members by protocol, and of those whose join waits. With them, a join need not look at the other members. */
+  readonly #offers = new Map<string, number>();
+  #joiningCount = 0;
   #state: GroupState = "Empty";
   #generation = 0;
   #protocolType = "";
@@ -201,6 +204,7 @@ export class ClassicGroup {
       return;
     }
     member.joining = answer;
+    this.#joiningCount += 1;
     const isGathering = this.#state === "Empty" || (old === undefined && nowMs < this.#gatherMs);
     this.#prepare(nowMs);
     if (isGathering)
@@ -217,10 +221,10 @@ export class ClassicGroup {
     const isPromised = candidate.instanceId === undefined && this.#promised.has(memberId);
     if (memberId !== "" && !isPromised && old?.memberId !== memberId)
       return old === undefined ? "unknownMemberId" : "fencedInstanceId";
-    const others = [...this.#members.values()].filter((member) => member !== old);
+    const others = this.#members.size - Number(old !== undefined);
     const isShared = ({ name }: Protocol): boolean =>
-      others.every((other) => supports(other, name));
-    if (!protocols.some(isShared) || (others.length > 0 && protocolType !== this.#protocolType))
+      (this.#offers.get(name) ?? 0) - Number(old !== undefined && supports(old, name)) === others;
+    if (!protocols.some(isShared) || (others > 0 && protocolType !== this.#protocolType))
       return "inconsistentGroupProtocol";
     const { groupMembersMax, memberBytesMax } = this.#tuning;
     if (candidate.bytes > memberBytesMax) return "messageTooLarge";
@@ -401,19 +405,18 @@ export class ClassicGroup {
     this.#members.delete(member.memberId);
     if (member.instanceId !== undefined) this.#instances.delete(member.instanceId);
     this.#count(member, -1);
+    if (member.joining !== undefined) this.#joiningCount -= 1;
     member.joining?.(fail(error));
     member.syncing?.(fail(error));
   }
 
-  #count({ bytes, assignment, topics }: Member, sign: 1 | -1): void {
+  #count({ bytes, assignment, topics, protocols }: Member, sign: 1 | -1): void {
     this.#changed();
     this.#account.addMembers(sign);
     this.#account.addBytes(sign * (bytes + assignment.length));
-    for (const topic of topics ?? [undefined]) {
-      const subscribers = (this.#topics.get(topic) ?? 0) + sign;
-      if (subscribers === 0) this.#topics.delete(topic);
-      else this.#topics.set(topic, subscribers);
-    }
+    for (const topic of topics ?? [undefined]) addCount(this.#topics, topic, sign);
+    for (const name of new Set(protocols.map((one) => one.name)))
+      addCount(this.#offers, name, sign);
   }
 
   /** Begins a rebalance, unless one is at its first round. */
@@ -435,11 +438,11 @@ export class ClassicGroup {
   #completeJoin(nowMs: number): void {
     if (this.#state !== "PreparingRebalance") return;
     if (nowMs < this.#gatherMs && this.#members.size > 0) return;
-    const absent = [...this.#members.values()].filter(({ joining }) => joining === undefined);
-    if (absent.length > 0 && nowMs < this.#roundEndMs) return;
+    if (this.#joiningCount < this.#members.size && nowMs < this.#roundEndMs) return;
     // A static member keeps its place until its session ends.
-    for (const member of absent)
-      if (member.instanceId === undefined) this.#remove(member, "unknownMemberId");
+    for (const member of this.#members.values())
+      if (member.joining === undefined && member.instanceId === undefined)
+        this.#remove(member, "unknownMemberId");
     const present = [...this.#members.values()].filter(({ joining }) => joining !== undefined);
     const leader = present.find(({ memberId }) => memberId === this.#leaderId) ?? present[0];
     if (leader === undefined && this.#members.size > 0) return;
@@ -451,6 +454,7 @@ export class ClassicGroup {
     this.#protocol = this.#vote();
     this.#roundEndMs =
       nowMs + Math.max(0, ...present.flatMap((one) => [one.rebalanceMs, one.sessionMs]));
+    this.#joiningCount = 0;
     for (const member of present) {
       member.joining?.(succeed(this.#joined(member)));
       member.joining = undefined;
@@ -462,8 +466,8 @@ export class ClassicGroup {
   /** Of the protocols that all members support, the one that most of them prefer. */
   #vote(): string {
     const members = [...this.#members.values()];
-    const shared = (members[0]?.protocols ?? []).filter(({ name }) =>
-      members.every((member) => supports(member, name)),
+    const shared = (members[0]?.protocols ?? []).filter(
+      ({ name }) => this.#offers.get(name) === members.length,
     );
     const votes = new Map(shared.map(({ name }) => [name, 0]));
     for (const { protocols } of members) {
@@ -496,6 +500,12 @@ const fresh = ({ sessionMs }: Profile, nowMs: number) => ({
   joining: undefined,
   syncing: undefined,
 });
+
+function addCount<Key>(counts: Map<Key, number>, key: Key, sign: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + sign;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
+}
 
 const supports = ({ protocols }: Member, name: string): boolean =>
   protocols.some((protocol) => protocol.name === name);

@@ -78,8 +78,10 @@ export interface BrokerTuning {
   /** Maximum bytes of one member's subscription and of its assignment, and of those of all members together. */
   readonly memberBytesMax: number;
   readonly membersBytesMax: number;
-  /** Maximum number of protocols that a member offers. Each join compares them with those of all members. */
+  /** Maximum number of protocols that a member offers. */
   readonly memberProtocolsMax: number;
+  /** A change of a group goes into the log in steps of about this many bytes, each once the one before is applied. */
+  readonly groupStepBytes: number;
   /** The shortest and the longest session that a member may ask for, and the milliseconds between two scans of all sessions. */
   readonly memberSessionMsMin: number;
   readonly memberSessionMsMax: number;
@@ -256,6 +258,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   memberBytesMax: 1 << 20,
   membersBytesMax: 64 << 20,
   memberProtocolsMax: 16,
+  groupStepBytes: 2 << 20,
   memberSessionMsMin: 1000,
   memberSessionMsMax: 1_800_000,
   sessionScanMs: 50,

@@ -86,11 +86,11 @@ async function startSingle(dataDir: string) {
 }
 
 /** Starts three nodes with Kafka listeners. */
-async function startThree(env = {}) {
+async function startThree() {
   const ports: number[] = [];
   const hosts: string[] = [];
   const envOf = (number: number) => ({ RF_KAFKA_ADDR: `${hosts[number]}:${ports[number]}` });
-  const cluster = await makeCluster({ env, envOf });
+  const cluster = await makeCluster({ envOf });
   for (const { raftHost, raftPort, url } of cluster.nodes) {
     const taken = [raftPort, Number(new URL(url).port)];
     hosts.push(raftHost);
@@ -123,8 +123,7 @@ test("members go on after a transfer and after a kill of the leader", async () =
 });
 
 test("a group of 1,000 members and 50 MB goes on after a kill of the leader", async () => {
-  // Copying the group holds the leader's thread for seconds on a crowded machine, which must not cause an election.
-  await using three = await startThree({ RF_HA_ELECTION_TIMEOUT_MS: "5000" });
+  await using three = await startThree();
   const { cluster, listenersOf } = three;
   const first = await cluster.leader();
   const leader = await listenersOf(first);

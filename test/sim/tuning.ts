@@ -116,6 +116,7 @@ const BROKER: Choices<BrokerTuning> = {
   memberBytesMax: [],
   membersBytesMax: [],
   memberProtocolsMax: [],
+  groupStepBytes: [1, 500],
   memberSessionMsMin: [],
   memberSessionMsMax: [],
   consumerBeatMs: [],

@@ -26,7 +26,7 @@ export function groupServicesOf(
   tuning: BrokerTuning,
   rangeOf: RangeOf,
 ) {
-  const store: GroupStore = new GroupStore(replica, (place) =>
+  const store: GroupStore = new GroupStore(replica, tuning.groupStepBytes, (place) =>
     place.topicId === KEYED_NO_TOPIC
       ? kafkaCoordinator.group(place.group)?.image()
       : coordinator.image(place),

@@ -46,7 +46,15 @@ export interface LoadedGroup extends GroupImage, GroupPlace {
 
 type Stored = Promise<Result<undefined, Refusal>>;
 type Row = RowName & { readonly value: Uint8Array };
-type Rows = Map<string, Row & { readonly checksum: number }>;
+type SummedRow = Row & { readonly checksum: number };
+type Rows = Map<string, SummedRow>;
+
+/** A row to write, or to remove if `row` is missing. */
+interface Change {
+  readonly name: string;
+  readonly row?: SummedRow;
+  readonly command: KeyedCommand;
+}
 
 const HEAD: RowName = { part: GROUP_PART.head, member: "" };
 const NO_BYTES: Uint8Array = new Uint8Array(0);
@@ -60,6 +68,7 @@ const nameOf = ({ part, member }: RowName): string => `${part} ${member}`;
 /** The groups in the log, during one time as the leader. */
 export class GroupStore {
   readonly #replica: Replica;
+  readonly #stepBytes: number;
   readonly #imageOf: (place: GroupPlace) => GroupImage | undefined;
   /** The rows in the leader's log, applied or not. */
   readonly #written = new Map<string, Rows>();
@@ -68,12 +77,19 @@ export class GroupStore {
   #applied = DONE;
   /** What resolves `#applied` and its predecessors, for the rows that are not applied yet. */
   readonly #unapplied = new Set<(outcome: Stored) => void>();
-  /** Requests whose group has changed while the log takes no writes. */
+  /** Groups whose change is written in part, until that part is applied. */
+  readonly #stepping = new Set<string>();
+  /** Requests whose group has changed and cannot be written whole yet. */
   #held: (() => void)[] = [];
 
   /** @param imageOf Undefined: the group does not exist. */
-  constructor(replica: Replica, imageOf: (place: GroupPlace) => GroupImage | undefined) {
+  constructor(
+    replica: Replica,
+    stepBytes: number,
+    imageOf: (place: GroupPlace) => GroupImage | undefined,
+  ) {
     this.#replica = replica;
+    this.#stepBytes = stepBytes;
     this.#imageOf = imageOf;
   }
 
@@ -135,27 +151,41 @@ export class GroupStore {
   end(): void {
     this.#written.clear();
     this.#changed.clear();
+    this.#stepping.clear();
     this.#applied = DONE;
     this.tick();
   }
 
-  /** Adds the rows of a group that differ to the log. False: the log takes no writes now. */
+  /**
+   * Adds the rows of a group that differ to the log. False: some are left, because the log takes no writes now, or because copying
+   * them all would hold up the leader's heartbeats.
+   */
   #write(place: GroupPlace): boolean {
     const { gate, state } = this.#replica;
     const key = keyOf(place);
+    if (this.#stepping.has(key)) return false;
     // The rows of a topic are deleted with it.
     const isGone =
       place.topicId !== KEYED_NO_TOPIC && state.byId(place.topicId)?.isBeingDeleted !== false;
-    const before: Rows = (isGone ? undefined : this.#written.get(key)) ?? new Map();
+    const rows: Rows = (isGone ? undefined : this.#written.get(key)) ?? new Map();
     const image = isGone ? undefined : this.#imageOf(place);
-    const after = image === undefined ? new Map() : this.#rowsOf(image, before);
-    const commands = differenceOf(place, before, after);
-    if (commands.length > 0 && gate.refusal !== undefined) return false;
-    if (commands.length > 0) this.#add(commands);
-    if (after.size > 0) this.#written.set(key, after);
+    const after = image === undefined ? new Map() : this.#rowsOf(image, rows);
+    const changes = differenceOf(place, rows, after);
+    if (changes.length > 0 && gate.refusal !== undefined) return false;
+    const step = stepOf(changes, this.#stepBytes);
+    if (step.length > 0) this.#add(step.map(({ command }) => command));
+    for (const { name, row } of step)
+      if (row === undefined) rows.delete(name);
+      else rows.set(name, row);
+    if (rows.size > 0) this.#written.set(key, rows);
     else this.#written.delete(key);
-    this.#changed.delete(key);
-    return true;
+    if (step.length === changes.length) {
+      this.#changed.delete(key);
+      return true;
+    }
+    this.#stepping.add(key);
+    void this.#applied.then(() => this.#stepping.delete(key));
+    return false;
   }
 
   /** The rows of an image. Those that have not changed are the objects of `before`. */
@@ -200,7 +230,7 @@ export class GroupStore {
   }
 }
 
-const summed = ({ part, member, value }: Row) => ({
+const summed = ({ part, member, value }: Row): SummedRow => ({
   part,
   member,
   value,
@@ -224,16 +254,31 @@ const membersIn = (rows: Rows): readonly MemberImage[] =>
     }));
 
 /** The head comes first, so no row is newer than its generation. Removals come next, so no two members have one instance id. */
-function differenceOf(place: GroupPlace, before: Rows, after: Rows): readonly KeyedCommand[] {
-  const [heads, removals, others]: [KeyedCommand[], KeyedCommand[], KeyedCommand[]] = [[], [], []];
+function differenceOf(place: GroupPlace, before: Rows, after: Rows): readonly Change[] {
+  const [heads, removals, others]: [Change[], Change[], Change[]] = [[], [], []];
   for (const [name, row] of before)
-    if (!after.has(name)) removals.push({ kind: "keyedRemoved", ...placeOfRow(place, row) });
+    if (!after.has(name))
+      removals.push({ name, command: { kind: "keyedRemoved", ...placeOfRow(place, row) } });
   for (const [name, row] of after) {
     if (before.get(name) === row) continue;
     const list = row.part === GROUP_PART.head ? heads : others;
-    list.push({ kind: "keyedSet", ...placeOfRow(place, row), value: row.value });
+    list.push({
+      name,
+      row,
+      command: { kind: "keyedSet", ...placeOfRow(place, row), value: row.value },
+    });
   }
   return [...heads, ...removals, ...others];
+}
+
+/** The first changes, up to the one that reaches `bytesMin`. */
+function stepOf(changes: readonly Change[], bytesMin: number): readonly Change[] {
+  let bytes = 0;
+  for (const [i, { command }] of changes.entries()) {
+    bytes += bytesOf(command);
+    if (bytes >= bytesMin) return changes.slice(0, i + 1);
+  }
+  return changes;
 }
 
 const bytesOf = (command: KeyedCommand): number =>

@@ -192,6 +192,28 @@ test("a group that takes several entries is restored whole, and rebalances if a 
   expect(next.crashed().broker.kafkaGroups.heartbeat(leader)).toBe("rebalanceInProgress");
 });
 
+test.each([false, true])("a large change is stored in steps, crash between two: %p", (crashes) => {
+  const { node } = single({ tuning: { broker: { groupStepBytes: 25_000 } } });
+  const ids = Array.from({ length: 12 }, (_, i) => `m${i}`);
+  const protocols = [{ name: "p", metadata: new Uint8Array(1) }];
+  const fields = { protocolType: "connect", protocols, rebalanceMs: 1000 };
+  const joins = ids.map((id) => join(node.broker, id, fields));
+  pass(node, 1000);
+  const leader = { ...granted(node.wait(joins[0]!)), group: "g", instanceId: undefined };
+  const before = rowBytes(node);
+  const assignment = new Uint8Array(10_000).fill(7);
+
+  const syncing = sync(node.broker, leader, ids, assignment);
+  node.until(() => rowBytes(node) > before);
+
+  expect(Math.floor((rowBytes(node) - before) / assignment.length)).toBe(3);
+  expect(Bun.peek.status(syncing)).toBe("pending");
+  if (!crashes) granted(node.wait(syncing));
+  const group = node.crashed().broker.kafkaGroups.group("g");
+  expect(group?.state).toBe(crashes ? "PreparingRebalance" : "Stable");
+  expect(group?.members()).toHaveLength(12);
+});
+
 test("a subscription or an assignment that no entry can hold is refused", () => {
   const { node } = single({ tuning: { broker: { memberBytesMax: 1 << 30 } } });
   const huge = new Uint8Array(node.broker.replica.log.writeBytesMax);

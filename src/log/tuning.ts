@@ -15,8 +15,10 @@ export interface LogTuning {
   readonly underivedMax: number;
   /** Bytes of a preallocated segment that one background job fills with zeros. An urgent job waits for one such job at most. */
   readonly prepareJobBytes: number;
-  /** While writes have this size on average, segments are preallocated without writing zeros. So many small writes end that. */
+  /** While writes have this size on average, segments are preallocated without writing zeros. */
   readonly largeWriteBytes: number;
+  /** So many writes of twice that size begin that. So many small ones end it, which costs two segments of zeros at once. */
+  readonly largeWritesMax: number;
   readonly smallWritesMax: number;
   /** Every sealed segment is verified once in this many milliseconds. */
   readonly scrubPassMs: number;
@@ -40,6 +42,8 @@ export interface LogTuning {
   /** Plain bytes that are compressed per second, less `compressYieldFactor` for each byte that is appended to the log. */
   readonly compressBytesPerSecond: number;
   readonly compressYieldFactor: number;
+  /** While the log is written to, at most this share of that speed is used, plus `compressYieldFactor` for each appended byte. */
+  readonly compressBusyShare: number;
   /** Plain bytes of one block of a compressed file, and of the blocks that one job compresses. */
   readonly compressBlockBytes: number;
   readonly compressPieceBytes: number;
@@ -108,7 +112,8 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   underivedMax: 2,
   prepareJobBytes: 1 << 20,
   largeWriteBytes: 128 << 10,
-  smallWritesMax: 256,
+  largeWritesMax: 256,
+  smallWritesMax: 4096,
   scrubPassMs: 7 * 24 * 3600 * 1000,
   reclaimBytesPerSecond: 32 << 20,
   reclaimHasteMax: 8,
@@ -121,6 +126,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   compressLookMs: 500,
   compressBytesPerSecond: 64 << 20,
   compressYieldFactor: 2,
+  compressBusyShare: 1 / 16,
   compressBlockBytes: 64 << 10,
   compressPieceBytes: 1 << 20,
   compressShareMax: 0.8,

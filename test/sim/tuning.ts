@@ -225,6 +225,7 @@ const LOG: Choices<LogTuning> = {
   compressLookMs: [],
   compressBytesPerSecond: [],
   compressYieldFactor: [],
+  compressBusyShare: [],
   compressBlockBytes: [],
   compressPieceBytes: [],
   compressShareMax: [],
@@ -249,6 +250,7 @@ const LOG: Choices<LogTuning> = {
   prepareJobBytes: [4096],
   // `drawTuning` draws these two together.
   largeWriteBytes: [],
+  largeWritesMax: [],
   smallWritesMax: [],
   scrubPassMs: [5000],
   reclaimHasteMax: [1],
@@ -349,6 +351,7 @@ export function drawTuning(prng: Prng): DrawnTuning {
       ...draw(LOG),
       ...(sizes.below(4) === 0 && {
         largeWriteBytes: 150 + sizes.below(600),
+        largeWritesMax: 2 + sizes.below(20),
         smallWritesMax: 2 + sizes.below(20),
       }),
     },

@@ -98,15 +98,23 @@ export class Compressor {
 
   /** Takes the next step, if one is due. */
   step(view: CompressView): void {
-    const { compressBytesPerSecond: rate, compressYieldFactor } = this.#options.tuning;
-    const before = this.#view ?? view;
+    const rate = this.#options.tuning.compressBytesPerSecond;
+    const earned = this.#earned(this.#view ?? view, view);
     this.#view = view;
-    const writtenBytes = this.isBehind ? 0 : view.writtenBytes - before.writtenBytes;
-    const earned = (rate * (view.nowMs - before.nowMs)) / 1000 - compressYieldFactor * writtenBytes;
     // Neither an idle period nor a burst of writes counts for long.
     this.#allowance = Math.max(-rate, Math.min(this.#allowance + earned, rate / 4));
     if (view.nowMs >= this.#notBeforeMs && !this.#isBusy && !this.isBehind) this.#look(view);
     this.#continue();
+  }
+
+  /** The plain bytes that may be compressed for the time between two steps. */
+  #earned(before: CompressView, view: CompressView): number {
+    const { compressBytesPerSecond, compressYieldFactor, compressBusyShare } = this.#options.tuning;
+    const full = (compressBytesPerSecond * (view.nowMs - before.nowMs)) / 1000;
+    const load = compressYieldFactor * (view.writtenBytes - before.writtenBytes);
+    if (load === 0 || this.isBehind) return full;
+    // Small writes have few bytes, but each waits for an fsync and for the processor. Keeping up with them is enough.
+    return Math.min(full - load, view.isShort ? full : full * compressBusyShare + load);
   }
 
   /** Chooses the next file: the oldest one that is due, or an archive if too many of them wait. */

@@ -6,20 +6,20 @@ import type { LogTuning } from "../tuning.ts";
 /** Whether the log's recent writes are large. It takes many writes to change the answer, so a mixed load does not flap. */
 export class WriteSizes {
   areLarge = false;
-  /** The bytes by which recent writes fell short of a large one. */
-  #shortfall: number;
+  /** The bytes by which recent writes speak against the present answer. */
+  #doubt = 0;
   readonly #tuning: LogTuning;
 
   constructor(tuning: LogTuning) {
     this.#tuning = tuning;
-    this.#shortfall = tuning.largeWriteBytes * tuning.smallWritesMax;
   }
 
   note(bytes: number): void {
-    const { largeWriteBytes, smallWritesMax } = this.#tuning;
-    const most = largeWriteBytes * smallWritesMax;
-    this.#shortfall = Math.min(Math.max(0, this.#shortfall + largeWriteBytes - bytes), most);
-    if (this.#shortfall === 0) this.areLarge = true;
-    if (this.#shortfall === most) this.areLarge = false;
+    const { largeWriteBytes, largeWritesMax, smallWritesMax } = this.#tuning;
+    const surplus = bytes - largeWriteBytes;
+    this.#doubt = Math.max(0, this.#doubt + (this.areLarge ? -surplus : surplus));
+    if (this.#doubt < largeWriteBytes * (this.areLarge ? smallWritesMax : largeWritesMax)) return;
+    this.areLarge = !this.areLarge;
+    this.#doubt = 0;
   }
 }

@@ -251,3 +251,24 @@ describe("a damaged compressed file", () => {
     expect(refusedIn(node.restarted({ limits }), topicId).length).toBeLessThan(RECORDS / 2);
   });
 });
+
+test("steady small writes slow compression down, and do not stop it", () => {
+  const msUntilCompressed = (isBusy: boolean): number => {
+    const { plain, topicId } = filled();
+    const slow = { ...limits, compressAgeMs: 0, compressBytesPerSecond: 1 << 17 };
+    const node = plain.restarted({ limits: slow });
+    const startMs = node.clock.monotonic;
+    while (compressedIn(node).length < 2 && node.clock.monotonic < startMs + 60_000) {
+      if (isBusy) node.produce(topicId, "x");
+      const { monotonic } = node.clock;
+      node.until(() => node.clock.monotonic > monotonic);
+    }
+    return node.clock.monotonic - startMs;
+  };
+
+  const [quietMs, busyMs] = [msUntilCompressed(false), msUntilCompressed(true)];
+
+  expect(quietMs).toBeLessThan(4000);
+  expect(busyMs).toBeGreaterThan(3 * quietMs);
+  expect(busyMs).toBeLessThan(60_000);
+});

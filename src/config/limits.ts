@@ -30,7 +30,7 @@ export const CONSUME_RECORDS_MAX = 1000;
 export const CONSUME_RECORDS_DEFAULT = 100;
 /** Maximum bytes of keys, headers and values in one consume reply: without this limit, 1000 records of 1 MiB would be 1.3 GiB of base64. */
 export const CONSUME_BYTES_MAX = 16_777_216;
-/** Most bytes of the idle buffers that the Kafka listener keeps for large requests and replies. */
+/** Most bytes that the Kafka listener keeps in idle buffers for large requests and replies, and in records for further readers. */
 export const KAFKA_BUFFER_BYTES = 25_165_824;
 /** Bytes of records in one consume reply when the request sets no limit. */
 export const CONSUME_BYTES_DEFAULT = 4_194_304;

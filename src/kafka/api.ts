@@ -3,6 +3,7 @@
 import type { BrokerApi } from "../broker/mod.ts";
 import type { Access } from "../config/mod.ts";
 import type { Grant, ServingParts } from "../serving/mod.ts";
+import type { SharedRanges } from "./shared-ranges.ts";
 import type { KafkaStats } from "./stats.ts";
 import type { Field, Given } from "./wire/fields.ts";
 import type { Writes } from "./writes.ts";
@@ -27,6 +28,7 @@ export interface Call {
 export interface ConnectionCall extends Call {
   readonly stats: KafkaStats;
   readonly writes: Writes;
+  readonly ranges: SharedRanges;
   readonly session: {
     expects: "request" | "bare" | undefined;
     logIn(message: Uint8Array): boolean;

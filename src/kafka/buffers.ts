@@ -7,11 +7,11 @@ import { POOLED_BYTES_MIN } from "./tuning.ts";
 
 /** Idle buffers. One that is never given back is simply garbage. */
 class Buffers {
-  /** Bytes of the idle buffers. */
+  /** Bytes of the buffers that are idle or held. */
   bytes = 0;
   readonly #idle: Buffer[] = [];
   #isUsed = false;
-  readonly #taken = new WeakMap<ArrayBufferLike, Buffer>();
+  readonly #taken = new WeakMap<ArrayBufferLike, { readonly buffer: Buffer; users: number }>();
 
   /** A buffer of at least `length` bytes, and at most a quarter more. It may hold the bytes of any earlier user. */
   take(length: number): Buffer {
@@ -25,7 +25,7 @@ class Buffers {
     const buffer =
       (at < 0 ? undefined : this.#idle.splice(at, 1)[0]) ?? Buffer.allocUnsafeSlow(size);
     if (at >= 0) this.bytes -= size;
-    this.#taken.set(buffer.buffer, buffer);
+    this.#taken.set(buffer.buffer, { buffer, users: 1 });
     return buffer;
   }
 
@@ -34,10 +34,33 @@ class Buffers {
     return this.#taken.has(bytes.buffer);
   }
 
-  /** Gives back the buffer in which some bytes lie, if it was taken here. Nothing may use it afterwards. */
+  /** Adds a user of the buffer in which some bytes lie. It serves others only when each user has given it back. */
+  share(bytes: Uint8Array): void {
+    const taken = this.#taken.get(bytes.buffer);
+    if (taken !== undefined) taken.users += 1;
+  }
+
+  /** Like `share`, for a user that is no request and no reply. Returns the size of the buffer, which counts until `release`. */
+  hold(bytes: Uint8Array): number {
+    this.share(bytes);
+    this.bytes += bytes.buffer.byteLength;
+    this.#keep(limits.KAFKA_BUFFER_BYTES);
+    return bytes.buffer.byteLength;
+  }
+
+  /** Undoes `hold`, and returns the same size. */
+  release(bytes: Uint8Array): number {
+    const { byteLength } = bytes.buffer;
+    this.bytes -= byteLength;
+    this.giveBack(bytes);
+    return byteLength;
+  }
+
+  /** Gives back the buffer in which some bytes lie, if it was taken here. The caller may not use it afterwards. */
   giveBack(bytes: Uint8Array): void {
-    const buffer = this.#taken.get(bytes.buffer);
-    if (buffer === undefined) return;
+    const taken = this.#taken.get(bytes.buffer);
+    if (taken === undefined || --taken.users > 0) return;
+    const { buffer } = taken;
     this.#taken.delete(bytes.buffer);
     this.#idle.push(buffer);
     this.bytes += buffer.length;
@@ -45,7 +68,7 @@ class Buffers {
   }
 
   #keep(bytesMax: number): void {
-    while (this.bytes > bytesMax) {
+    while (this.bytes > bytesMax && this.#idle.length > 0) {
       const oldest = this.#idle.shift() as Buffer;
       this.bytes -= oldest.length;
       free(oldest);

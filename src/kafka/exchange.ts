@@ -6,6 +6,7 @@ import type { Grant, ServingParts } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import type { Decoded, Dialect } from "./protocol.ts";
 import type { Session } from "./session.ts";
+import type { SharedRanges } from "./shared-ranges.ts";
 import type { KafkaStats } from "./stats.ts";
 import type { Writes } from "./writes.ts";
 
@@ -14,6 +15,7 @@ export interface Shared {
   readonly serving: ServingParts;
   readonly stats: KafkaStats;
   readonly writes: Writes;
+  readonly ranges: SharedRanges;
 }
 
 /** What an exchange needs of its connection. */
@@ -78,6 +80,10 @@ export class Exchange implements ConnectionCall {
 
   get writes(): Writes {
     return this.#line.shared.writes;
+  }
+
+  get ranges(): SharedRanges {
+    return this.#line.shared.ranges;
   }
 
   get session(): Session {

@@ -12,6 +12,7 @@ import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, stampEpoch } from "./epochs.ts";
 import { type Found, isFound, type Wanted } from "./fetch-wait.ts";
 import { scanRecords } from "./scan.ts";
+import type { Range } from "./shared-ranges.ts";
 import * as tuning from "./tuning.ts";
 import {
   type Given,
@@ -41,6 +42,13 @@ export const PARTITION = struct({
 
 /** What a handler gives of it. */
 export type PartitionReply = Given<ValueOf<typeof PARTITION>>;
+
+/** What decides the bytes of batches besides their records. */
+interface Form {
+  readonly isAppendTime: boolean;
+  readonly codecs: readonly number[];
+  readonly epoch: number;
+}
 
 /** A reply may take one of this many shares of the free memory for replies. */
 const FREE_SHARES = 8;
@@ -97,25 +105,56 @@ class Page {
       rest = round.rest;
     }
     const records = parts.length === 1 ? first.records : Buffer.concat(parts);
-    stampEpoch(records, leaderEpochOf(this.#call.broker));
     return { ...withoutRecords(wanted), error: first.error, records };
   }
 
   /** `rest` is what is still wanted, if compression has left room for it. */
   async #round(wanted: Found): Promise<{ error: number; records: Uint8Array; rest?: Found }> {
-    const { broker, serving } = this.#call;
-    const { topic, index, offset, nextOffset } = wanted;
-    const before = this.#bytes;
-    const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - before);
+    const { broker, ranges, signal: reader } = this.#call;
+    const { topic, nextOffset } = wanted;
+    const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - this.#bytes);
     const capacity = Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
-    const { isAppendTime } = broker.topicSettings(topic.id);
-    const writer = new BatchWriter(isAppendTime, capacity, servedCodecs(this.#call, topic.id));
-    const traffic = serving.traffic.of(topic.id);
-    // The first record of a reply is sent whatever its size, so that a client always gets on.
-    const isFirst = (): boolean => before + writer.length === 0;
-    let error: number = CODE.none;
-    let next = offset;
+    const { isAppendTime, mayHaveHoles } = broker.topicSettings(topic.id);
+    const codecs = servedCodecs(this.#call, topic.id);
+    const form: Form = { isAppendTime, codecs, epoch: leaderEpochOf(broker) };
+    const convert = (): Promise<Range> => this.#convert(wanted, form, bytesMax, capacity);
     this.#held.add(capacity);
+    // Compaction could remove a record from a range that is kept.
+    const range = await (mayHaveHoles || capacity < tuning.POOLED_BYTES_MIN
+      ? convert()
+      : ranges.get({ ...wanted, reader, bytesMax, form: JSON.stringify(form) }, convert));
+    const { error, records, next, plainBytes } = range;
+    if (range.isShared === true) this.#held.taken(Math.max(0, capacity - records.length));
+    this.#count(topic.id, range);
+    this.#plainBytes += plainBytes;
+    this.#bytes += records.length;
+    if (records.length === plainBytes || next === nextOffset) return { error, records };
+    const maxBytes = wanted.maxBytes - records.length;
+    const count = Math.min(wanted.count, nextOffset - next);
+    return { error, records, rest: { ...wanted, offset: next, maxBytes, count } };
+  }
+
+  #count(
+    topicId: number,
+    { records, count, valueBytes, plainBytes, hasCodecs, isShared }: Range,
+  ): void {
+    const { serving, stats } = this.#call;
+    const traffic = serving.traffic.of(topicId);
+    traffic.recordsOut += count;
+    traffic.bytesOut += valueBytes;
+    if (isShared === true) stats.sharedBytes += records.length;
+    if (!hasCodecs) return;
+    stats.compression.inputBytes += plainBytes;
+    stats.compression.outputBytes += records.length;
+  }
+
+  async #convert(wanted: Found, form: Form, bytesMax: number, capacity: number): Promise<Range> {
+    const { topic, index, offset, nextOffset } = wanted;
+    const writer = new BatchWriter(form.isAppendTime, capacity, form.codecs);
+    // The first record of a reply is sent whatever its size, so that a client always gets on.
+    const isFirst = (): boolean => this.#bytes + writer.length === 0;
+    let error: number = CODE.none;
+    let [next, count, valueBytes] = [offset, 0, 0];
     try {
       const reached = await scanRecords(this.#call, {
         topic,
@@ -126,8 +165,8 @@ class Page {
         visit: (cursor) => {
           if (!writer.add(cursor, isFirst() ? Infinity : bytesMax)) return false;
           next = cursor.offset + 1;
-          traffic.recordsOut += 1;
-          traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
+          count += 1;
+          valueBytes += cursor.valueEnd - cursor.valueStart;
           return true;
         },
         bytesWanted: () => {
@@ -147,13 +186,10 @@ class Page {
     }
     this.#held.add(Math.max(0, writer.length - capacity));
     const plain = writer.finish();
-    const records = writer.hasCodecs ? await this.#compress(plain, capacity) : plain;
-    this.#plainBytes += plain.length;
-    this.#bytes += records.length;
-    if (records.length === plain.length || next === nextOffset) return { error, records };
-    const maxBytes = wanted.maxBytes - records.length;
-    const count = Math.min(wanted.count, nextOffset - next);
-    return { error, records, rest: { ...wanted, offset: next, maxBytes, count } };
+    const [plainBytes, { hasCodecs }] = [plain.length, writer];
+    const records = hasCodecs ? await this.#compress(plain, capacity) : plain;
+    stampEpoch(records, form.epoch);
+    return { error, records, next, count, valueBytes, plainBytes, hasCodecs };
   }
 
   /** Compresses batches, and counts the result in place of their buffer. */
@@ -161,9 +197,6 @@ class Page {
     this.#held.add(plain.length);
     const records = await compressBatches(plain);
     buffers.giveBack(plain);
-    const { compression } = this.#call.stats;
-    compression.inputBytes += plain.length;
-    compression.outputBytes += records.length;
     this.#held.taken(Math.max(capacity, plain.length) + plain.length - records.length);
     return records;
   }

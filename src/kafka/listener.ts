@@ -13,6 +13,7 @@ import { buffers } from "./buffers.ts";
 import { Connection, type Owner } from "./connection.ts";
 import { RequestMemory } from "./request-memory.ts";
 import { Seats } from "./seats.ts";
+import { SharedRanges } from "./shared-ranges.ts";
 import { type CloseReason, Dismissed, KafkaStats } from "./stats.ts";
 import * as tuning from "./tuning.ts";
 import { Malformed } from "./wire/reader.ts";
@@ -37,6 +38,7 @@ export class KafkaListener implements NodeListener, Owner {
   readonly serving: ServingParts;
   readonly stats = new KafkaStats();
   readonly writes: Writes;
+  readonly ranges = new SharedRanges();
   readonly memory: RequestMemory;
   readonly kept: Budget;
   readonly seats: Seats;
@@ -146,6 +148,7 @@ export class KafkaListener implements NodeListener, Owner {
     if (nowMs - this.#lookedMs < tuning.LOOK_MS) return;
     this.#lookedMs = nowMs;
     this.writes.expire(nowMs);
+    this.ranges.expire(nowMs);
     buffers.shrink();
     for (const connection of this.#connections) connection.look(nowMs);
   }

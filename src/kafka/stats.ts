@@ -31,7 +31,9 @@ export class KafkaStats {
   keptBytes = (): number => 0;
   /** Bytes of the batches of replies that should be compressed, before and after. */
   readonly compression = { inputBytes: 0, outputBytes: 0 };
-  /** Bytes of the idle buffers for requests and replies. */
+  /** Bytes of the batches of replies that were converted for another reader. */
+  sharedBytes = 0;
+  /** Bytes of the idle buffers for requests and replies, and of the records that are kept for further readers. */
   readonly idleBytes = (): number => buffers.bytes;
   readonly requests = new Map<string, number>();
   readonly closed = new Map<CloseReason, number>();

@@ -43,6 +43,9 @@ export const LOOK_MS = 250;
 export const KEPT_REPLY_BYTES = 4_194_304;
 /** Buffers from this size on are reused, and sent without a copy. */
 export const POOLED_BYTES_MIN = 32_768;
+/** Converted records that are kept for other readers: most bytes, which count against `KAFKA_BUFFER_BYTES`, and most milliseconds. */
+export const SHARED_RANGES_BYTES = 16_777_216;
+export const SHARED_RANGES_MS = 2000;
 /** Minimum milliseconds between two log lines about connections that were closed for the same reason. */
 export const SAY_INTERVAL_MS = 10_000;
 /** Up to this many waiting connections try again after every reply. More do so only at the node's ticks. */

@@ -40,6 +40,11 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
     "Bytes of fetched records after their compression.",
     () => stats?.compression.outputBytes ?? 0,
   ),
+  counter(
+    "ayder_kafka_shared_fetch_bytes_total",
+    "Bytes of fetched records that were already converted for another reader.",
+    () => stats?.sharedBytes ?? 0,
+  ),
   counters("ayder_kafka_closed_connections_total", "Connections that the node closed.", () =>
     labelled("reason", stats?.closed),
   ),

@@ -1,0 +1,60 @@
+// A range keeps its bytes until its last reader has given it back, whatever the others do meanwhile.
+
+import { expect, test } from "bun:test";
+import { limits } from "../../../src/config/mod.ts";
+import { buffers } from "../../../src/kafka/buffers.ts";
+import { SharedRanges } from "../../../src/kafka/shared-ranges.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+
+const BYTES = 600_000;
+const END = 250;
+
+test.each([1, 2, 3])(
+  "readers get their own range, and all memory returns (seed %i)",
+  async (seed) => {
+    const [random, ranges] = [new Prng(seed), new SharedRanges()];
+    const topic = { id: 1, refusal: undefined, partition: () => ({ startOffset: 0 }) };
+    const pause = async (): Promise<void> => {
+      for (let turns = random.below(4) ** 3; turns > 0; turns--) await Promise.resolve();
+    };
+    let [nowMs, conversions] = [0, 0];
+    const read = async (reader: object): Promise<void> => {
+      for (let offset = 0; offset < END; ) {
+        const convert = async () => {
+          conversions += 1;
+          const records = buffers.take(BYTES).fill(offset).subarray(0, BYTES);
+          await pause();
+          if (random.below(50) === 0) throw new Error("Cannot read");
+          return { records, next: offset + 1, count: 1, plainBytes: BYTES };
+        };
+        const asked = {
+          topic,
+          index: 0,
+          offset,
+          nextOffset: END,
+          reader,
+          form: "",
+          bytesMax: BYTES,
+        };
+        const range = await ranges.get(asked, convert).catch(() => undefined);
+        if (range === undefined) continue;
+        await pause();
+        nowMs += random.below(20);
+        ranges.expire(nowMs);
+        buffers.giveBack(buffers.take(BYTES).fill(255));
+        expect([range.records[0], range.records.at(-1)]).toEqual([offset, offset]);
+        expect(buffers.bytes).toBeLessThanOrEqual(limits.KAFKA_BUFFER_BYTES);
+        buffers.giveBack(range.records);
+        offset = range.next;
+      }
+    };
+
+    await Promise.all([{}, {}, {}, {}].map(read));
+
+    expect(conversions).toBeLessThan(3 * END);
+    ranges.expire(Infinity);
+    buffers.shrink();
+    buffers.shrink();
+    expect(buffers.bytes).toBe(0);
+  },
+);

@@ -143,8 +143,10 @@ export class BackupJudge {
       claim(missingPacks === 0, `${id} misses packs`);
     }
     if (settings.keepMs > SHORT_WINDOW_MS) return;
-    // Before an upgrade the log has no claims, so a gap can make a leader contest its own folder. It then deletes nothing.
-    if (world.plan.upgrade && statuses.values().some(({ isContested }) => isContested)) return;
+    // Until its feature level is raised, an upgraded or a new log has no claims, so a gap can make a leader contest its own folder.
+    // It then deletes nothing.
+    const beganWithoutClaims = world.plan.upgrade || !world.plan.isFormed;
+    if (beganWithoutClaims && statuses.values().some(({ isContested }) => isContested)) return;
     const judge = judgeBy(this.#packs, clusterId);
     const isGarbage = (key: string): boolean => {
       const pack = parsePackKey(key);

@@ -17,6 +17,7 @@ import {
   SEGMENT_DATA_START,
   type SegmentHeader,
   verifyEntry,
+  type WriteFrame,
 } from "../format/segment.ts";
 import {
   type EntryVisitor,
@@ -95,6 +96,30 @@ function visitFollowing(
   if (at < 0 || !verifyEntry(window.bytes, at, header)) return undefined;
   visit(window.bytes, window.view, at, header, position);
   return { position: position + header.bytes, chain: chainOf(header) };
+}
+
+/**
+ * The position at which a segment ends if the log goes on in `successor`. Entries that a new leader has replaced stay in their
+ * file, and only the manifest or the successor's first write tells where they begin.
+ */
+export function endBefore(
+  files: ReadableFiles,
+  segment: Omit<Parameters<typeof visitWhole>[1], "end">,
+  successor: string,
+): number {
+  const size = files.size(segment.name) ?? 0;
+  const salt = saltOf(files, successor);
+  if (salt === undefined) return size;
+  const search = { name: successor, salt, from: SEGMENT_DATA_START, end: SEGMENT_DATA_START + 1 };
+  const first: WriteFrame | undefined = findFrames(files, search).next().value;
+  let end = size;
+  const visit: EntryVisitor = (_bytes, _view, _at, header, position) => {
+    const { index, checksum } = chainOf(header);
+    if (index + 1 === first?.firstIndex && checksum === first.previousChecksum)
+      end = position + header.bytes;
+  };
+  if (first !== undefined) visitWhole(files, { ...segment, end: size }, visit, () => undefined);
+  return end;
 }
 
 /** Position after the last byte of a file that is not zero. */

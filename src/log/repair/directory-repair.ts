@@ -33,7 +33,7 @@ import { mergeBase } from "../state/merge.ts";
 import { StateFileReader, verifyBase } from "../state/state-file.ts";
 import { SalvagedBase } from "./damaged-base.ts";
 import { readMetadata } from "./damaged-metadata.ts";
-import { headerOf, saltOf, writtenEnd } from "./damaged-segment.ts";
+import { endBefore, headerOf, saltOf, writtenEnd } from "./damaged-segment.ts";
 import { coverLost, type MakeLost, RECORD_BYTES_MIN } from "./lost-places.ts";
 import { type LostRecords, RepairNotes } from "./notes.ts";
 import { type ArchivePart, lostPart, readPart, type SegmentPart } from "./parts.ts";
@@ -254,14 +254,19 @@ class Repair {
     let tornBytes = 0;
     let room = 0;
     let newest = 0;
-    for (const sequence of sequences) {
+    for (const [i, sequence] of sequences.entries()) {
       const name = fileName(sequence, "log");
       const size = this.#files.size(name) ?? 0;
       const header = headerOf(this.#readable, name);
       // The segment file was copied from another cluster's log. The next start moves it to `quarantine/`.
       if (header !== undefined && header.clusterId !== this.#meta.clusterId) continue;
       const salt = saltOf(this.#readable, name);
-      const found = this.#read(sequence, salt, size, this.#end);
+      const next = sequences[i + 1];
+      const end =
+        this.#isManifestLost && salt !== undefined && next !== undefined
+          ? endBefore(this.#readable, { name, salt, chain: this.#end }, fileName(next, "log"))
+          : size;
+      const found = this.#read(sequence, salt, end, this.#end);
       const writtenTo = writtenEnd(this.#readable, name);
       const fileBytes = Math.max(size, header?.fileBytes ?? 0);
       if (size < fileBytes) {

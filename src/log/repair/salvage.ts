@@ -64,7 +64,7 @@ interface SalvagedFile {
   readonly isArchive: boolean;
   /** Set if the file need not be scanned. */
   readonly indexed: IndexedFile | undefined;
-  firstIndex: number;
+  readonly firstIndex: number;
   /** The file's log entries from this index on were replaced by those of a later file. */
   endIndex: number;
 }
@@ -248,23 +248,11 @@ export class Salvage {
       const parsed = parseFileName(name);
       if (parsed?.kind !== "log" && parsed?.kind !== "archive") continue;
       const { sequence, kind } = parsed;
-      const never = Number.POSITIVE_INFINITY;
-      const file: SalvagedFile = {
-        name,
-        sequence,
-        isArchive: kind === "archive",
-        indexed: indexed.get(name),
-        firstIndex: indexed.get(name)?.firstIndex ?? never,
-        endIndex: never,
-      };
-      for (const { bytes, view, at, header } of file.indexed ? [] : this.#entries(name)) {
-        file.firstIndex = Math.min(file.firstIndex, header.index);
-        if (header.kind !== ENTRY_KIND.commands) continue;
-        const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
-        commands.reset(bytes, view, start, start + header.commandBytes);
-        while (commands.next()) this.#note(commands, header.index, false);
-      }
-      if (file.firstIndex !== never) files.push(file);
+      const index = indexed.get(name);
+      const firstIndex = index?.firstIndex ?? this.#entries(name).next().value?.header.index;
+      if (firstIndex === undefined) continue;
+      const isArchive = kind === "archive";
+      files.push({ name, sequence, isArchive, indexed: index, firstIndex, endIndex: Infinity });
     }
     const segments = files.filter(({ isArchive }) => !isArchive);
     // After a truncation the log continues in a new segment, but the old file may still hold the truncated entries. End it where the new begins.
@@ -272,6 +260,13 @@ export class Salvage {
       for (const later of segments)
         if (later.sequence > file.sequence && later.firstIndex > file.firstIndex)
           file.endIndex = Math.min(file.endIndex, later.firstIndex);
+    for (const file of files)
+      for (const { bytes, view, at, header } of file.indexed ? [] : this.#entries(file.name)) {
+        if (header.kind !== ENTRY_KIND.commands || header.index >= file.endIndex) continue;
+        const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
+        commands.reset(bytes, view, start, start + header.commandBytes);
+        while (commands.next()) this.#note(commands, header.index, false);
+      }
     return files.sort(
       (left, right) => left.firstIndex - right.firstIndex || left.sequence - right.sequence,
     );
@@ -312,7 +307,7 @@ export class Salvage {
   }
 
   /** Yields a file's log entries that have a valid checksum. After damage, continues with the next intact entry. */
-  *#entries(name: string, from = SEGMENT_DATA_START): Generator<FoundEntry> {
+  *#entries(name: string, from = SEGMENT_DATA_START): Generator<FoundEntry, undefined> {
     const size = this.#files.size(name) ?? 0;
     const header = newEntryHeader();
     const window = new Window(this, name, PIECE_BYTES);

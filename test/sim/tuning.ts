@@ -81,7 +81,7 @@ const BROKER: Choices<BrokerTuning> = {
   tombstonesShare: [1, 10],
   tombstoneBytesShare: [1e6],
   floorsPerLookMax: [1, 3],
-  sweptPerTickMax: [1, 2, 5],
+  sweptPerTickMax: [2, 3, 5],
   listedPerStepMax: [1, 3],
   keyEntryBytesMax: [],
   keyChangesBytes: [1, 2000],

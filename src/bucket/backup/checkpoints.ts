@@ -40,7 +40,8 @@ export class Checkpoints {
     const lead = this.#lead;
     this.#newest = done;
     // Earlier leaders may have tried in vain.
-    this.#dueMs = Math.max((done?.takenMs ?? 0) + rhythmOf(lead.parts).checkpointMs, changedMs);
+    const takenMs = Math.min(done?.takenMs ?? 0, lead.parts.replica.time.now());
+    this.#dueMs = Math.max(takenMs + rhythmOf(lead.parts).checkpointMs, changedMs);
     const erasure = new Erasure(lead, this.#shipper, done);
     lead.run(async () => {
       for (;;) {

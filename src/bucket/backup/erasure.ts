@@ -24,8 +24,9 @@ export class Erasure {
   constructor(lead: Loops, shipper: Shipper, newest: Done | undefined) {
     this.#lead = lead;
     this.#shipper = shipper;
-    const atMs = newest?.takenMs ?? lead.parts.replica.time.now();
-    this.#erased = newest?.erased ?? { atMs, topics: [] };
+    const { atMs, topics } = newest?.erased ?? { atMs: newest?.takenMs ?? Infinity, topics: [] };
+    // The time of an earlier leader can be ahead, if none of its entries has carried that time into the log.
+    this.#erased = { atMs: Math.min(atMs, lead.parts.replica.time.now()), topics };
   }
 
   /** A purge may end after its checkpoint has stopped waiting. */

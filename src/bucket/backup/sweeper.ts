@@ -71,14 +71,17 @@ export class Sweeper {
 
   async #horizonOf(names: readonly CheckpointName[]): Promise<Done | undefined> {
     const { parts } = this.lead;
-    const beforeMs = parts.replica.time.now() - parts.settings.keepMs;
+    const nowMs = parts.replica.time.now();
+    let oldest: Done | undefined;
     let horizon: Done | undefined;
     for (const name of names) {
       const done = await readOwnDone(this.lead, name);
       if (done === undefined) continue;
-      if (done.takenMs <= beforeMs) horizon = done;
-      parts.status.restorableFromMs = (horizon ?? done).applied.timestampMs;
-      if (horizon !== done) break;
+      oldest ??= done;
+      if (done.takenMs <= nowMs - parts.settings.keepMs) horizon = done;
+      parts.status.restorableFromMs = (horizon ?? oldest).applied.timestampMs;
+      // A time in the future is that of a wrong clock. Such a checkpoint is at least as old as the next one.
+      if (horizon !== done && done.takenMs <= nowMs) break;
     }
     return horizon;
   }

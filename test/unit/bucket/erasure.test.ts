@@ -1,7 +1,7 @@
 // Deleted records and keys leave a simulated bucket within the manual's bound, and live ones stay readable.
 
 import { describe, expect, test } from "bun:test";
-import { packsOf } from "../../../src/bucket/backup/catalog.ts";
+import { encodeDone, packsOf } from "../../../src/bucket/backup/catalog.ts";
 import { parsePackKey } from "../../../src/bucket/layout.ts";
 import {
   BucketError,
@@ -69,6 +69,33 @@ describe("the checkpoints of a quiet node", () => {
     runFor(node, KEEP_MS);
     expect(store.counts.put).toBe(put);
     expect(node.restarted().texts(topic)).toEqual(["live record"]);
+  });
+
+  test("go on after one whose leader had a clock that was a year ahead", () => {
+    const first = SimNode.ready(simDisk());
+    const topic = first.topic("t");
+    first.produce(topic, "secret");
+    const store = startBucket(first, { keepMs: KEEP_MS });
+    runFor(first, 3000);
+    const keys = [...store.objects.keys()].filter((key) => key.endsWith("/done"));
+    for (const key of keys) {
+      const text = Buffer.from(store.objects.get(key)!).toString();
+      const done = JSON.parse(text.slice(text.indexOf("{")));
+      const takenMs = done.takenMs + 365 * 86_400_000;
+      store.objects.set(
+        key,
+        encodeDone({ ...done, takenMs, erased: { ...done.erased, atMs: takenMs } }),
+      );
+    }
+    expect(keys).not.toEqual([]);
+
+    const node = first.restarted();
+    startBucket(node, { keepMs: KEEP_MS }, {}, store);
+    deleteBefore(node, 1);
+    runFor(node, BOUND_MS);
+
+    expect(textOf(store)).not.toContain("secret");
+    expect(keys.filter((key) => store.objects.has(key))).toEqual([]);
   });
 
   test("cause no rewrite while nothing is deleted", () => {

@@ -1,6 +1,6 @@
 // Requests of Kafka's clients whose topic is replaced while they wait.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import type { BrokerApi } from "../../../src/broker/mod.ts";
 import { DELETE_TOPICS } from "../../../src/kafka/admin/topics.ts";
 import type { Call } from "../../../src/kafka/api.ts";
@@ -23,6 +23,8 @@ function callOn(broker: BrokerApi) {
 test.each(["its turn", "an earlier topic of the request"])(
   "DeleteTopics by id spares a topic that is created again while it waits for %s",
   (awaited) => {
+    // A handler that has run for 5 ms waits for the real event loop, which the simulation does not turn.
+    using _stopped = spyOn(performance, "now").mockReturnValue(0);
     const node = SimNode.ready(simDisk());
     const { broker } = node;
     const names = awaited === "its turn" ? ["t"] : ["earlier", "t"];

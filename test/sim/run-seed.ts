@@ -14,6 +14,8 @@ export interface SeedResult {
   readonly writes: number;
   readonly starts: number;
   readonly lines: readonly string[];
+  /** The features that the seed used. */
+  readonly features?: readonly string[];
 }
 
 /** Runs one seed of the simulation. Never throws. */

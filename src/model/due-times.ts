@@ -1,7 +1,8 @@
 // Finds the due times of schedules. Only a leader's results enter the log, so nodes may have different rules of time zones.
 
-import { Cron, CronPattern } from "croner";
+import { CronPattern } from "croner";
 import { fail, type Result, succeed } from "../lib/result.ts";
+import { cronSearch } from "./cron-search.ts";
 import type { Refusal } from "./errors.ts";
 import { invalidParameter } from "./invalid-parameter.ts";
 import type { Timing } from "./schedule.ts";
@@ -54,10 +55,7 @@ function parse(cron: string, timeZone: string): Result<After, Refusal> {
     const cause = (error as Error).message.replace(/^CronPattern: /, "");
     return fail(invalidParameter("cron", cron, `must be a cron expression (${cause})`));
   }
-  // The parser would take text with a colon for a date.
-  if (cron.includes(":")) return fail(invalidParameter("cron", cron, "must have no colon"));
-  const inUtc = new Cron(cron, { ...SYNTAX, utcOffset: 0 });
-  const onWall: After = (timeMs) => inUtc.nextRun(new Date(timeMs))?.getTime() ?? NEVER;
+  const onWall = cronSearch(pattern);
   if (timeZone === "UTC") return succeed(onWall);
   try {
     zoned(0, timeZone);

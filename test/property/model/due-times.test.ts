@@ -1,6 +1,7 @@
 // Due times of cron expressions in time zones, against a walk through every quarter of an hour.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { Cron } from "croner";
 import fc from "fast-check";
 import { dueTimesOf, lastDue } from "../../../src/model/due-times.ts";
 
@@ -103,4 +104,45 @@ test("any text is an expression with later times, or is refused by name", () => 
     seed: 1,
     numRuns: 3000,
   });
+});
+
+test("an expression has the times that the parser's own search finds", () => {
+  const field = (items: string) =>
+    fc.array(fc.constantFrom(...items.split(" ")), { minLength: 1, maxLength: 2 }).map(String);
+  const sixty = field("* 0 59 */7 10-20 5/30");
+  const weekdays = field("* ? 0 7 1-5 SAT-SUN */2 5L 0L 1#1 3#5 6#4 1-3#2 2#L");
+  const fields = fc.tuple(
+    fc.oneof(fc.constant(""), sixty),
+    sixty,
+    field("* 0 23 */5 9-17"),
+    field("* ? 1 13 29 30 31 */2 1-7 L LW 1W 2W 15W 28W 29W 30W 31W"),
+    field("* 1 2 FEB 4 12 */5"),
+    fc.oneof(
+      weekdays,
+      weekdays.map((one) => `+${one}`),
+    ),
+  );
+  const check = (fields: string[], fromMs: number) => {
+    const cron = fields.join(" ").trim();
+    const reference = new Cron(cron, { mode: "5-or-6-parts", sloppyRanges: true, utcOffset: 0 });
+    for (let i = 0, at = fromMs; i < 4 && at < Infinity; i++) {
+      const expected = reference.nextRun(new Date(at))?.getTime() ?? Infinity;
+      at = afterOf(cron, "UTC")(at);
+      expect(at).toBe(expected);
+    }
+  };
+  fc.assert(fc.property(fields, fc.integer({ min: 0, max: 5e12 }), check), {
+    seed: 1,
+    numRuns: 1000,
+  });
+});
+
+test.each([
+  [`0 9 ${Array.from({ length: 31 }, (_, i) => `${i + 1}W`)} * +0`, Infinity],
+  ["0 9 1 * +5L", Infinity],
+  ["0 9 * 2 0#5", Date.parse("2128-02-29T09:00Z")],
+])("the search for the rare or impossible %s computes few dates", (cron, dueMs) => {
+  using dates = spyOn(Date, "UTC");
+  expect(afterOf(cron, "UTC")(Date.parse("2088-02-29T09:00Z"))).toBe(dueMs);
+  expect(dates.mock.calls.length).toBeLessThan(1000);
 });

@@ -1,11 +1,7 @@
 // The assignors of Kafka's consumer protocol: they decide which member should get which partition. Pure.
 
-import {
-  type PartitionSet,
-  partitionKey,
-  type ReadableTopic,
-  topicOfKey,
-} from "./partition-sets.ts";
+import { assert } from "../../lib/assert.ts";
+import { type PartitionSet, partitionKey, type ReadableTopic } from "./partition-sets.ts";
 
 /** A member, as an assignor sees it. */
 export interface Subscriber {
@@ -28,86 +24,163 @@ export type AssignorName = keyof typeof ASSIGNORS;
 /** Whether an assignor has this name. */
 export const isAssignor = (name: string): name is AssignorName => Object.hasOwn(ASSIGNORS, name);
 
+/** The work of one round, in claims that are levelled. A small group makes many passes in it, and a large one a part of one. */
+const ROUND_CLAIMS = 20_000;
+
 interface Seat {
+  readonly index: number;
   readonly member: Subscriber;
-  readonly topicIds: ReadonlySet<number>;
   readonly given: Set<number>;
+  /** The sum of its quotas. */
+  load: number;
 }
 
-const seatOf = (member: Subscriber): Seat => ({
+/** Topics with the same subscribers. Any of their partitions can take the place of another. */
+interface Pool {
+  readonly topics: ReadableTopic[];
+  readonly readers: readonly Seat[];
+}
+
+/** How many partitions of a pool a member had, and how many it gets. */
+interface Claim {
+  readonly seat: Seat;
+  held: number;
+  quota: number;
+}
+
+/** The partitions of a pool, each with the claim of its last owner, and the claims of all subscribers. */
+interface Division {
+  readonly partitions: readonly { readonly key: number; readonly owner: Claim | undefined }[];
+  readonly claims: readonly Claim[];
+}
+
+const seatOf = (member: Subscriber, index: number): Seat => ({
+  index,
   member,
-  topicIds: new Set(member.topics.map(({ id }) => id)),
   given: new Set(),
+  load: 0,
 });
 
-function readersOf(seats: readonly Seat[]): Iterable<{ topic: ReadableTopic; readers: Seat[] }> {
-  const topics = new Map<number, { topic: ReadableTopic; readers: Seat[] }>();
+function poolsOf(seats: readonly Seat[]): Pool[] {
+  const byId = new Map<number, { topic: ReadableTopic; readers: Seat[] }>();
   for (const seat of seats)
     for (const topic of seat.member.topics)
-      topics.getOrInsertComputed(topic.id, () => ({ topic, readers: [] })).readers.push(seat);
-  return topics.values();
+      if (byId.get(topic.id)?.readers.push(seat) === undefined)
+        byId.set(topic.id, { topic, readers: [seat] });
+  const pools = new Map<string, Pool>();
+  for (const { topic, readers } of byId.values()) {
+    const key = String.fromCharCode(...readers.map(({ index }) => index));
+    pools.getOrInsert(key, { topics: [], readers }).topics.push(topic);
+  }
+  return [...pools.values()];
 }
 
 /** Cuts each topic into ranges. Topics with the same subscribers and number of partitions are cut alike, which joins need. */
 function range(members: readonly Subscriber[]): readonly PartitionSet[] {
   const seats = members.map(seatOf);
   const ordered = seats.toSorted((one, other) => (one.member.name < other.member.name ? -1 : 1));
-  for (const { topic, readers } of readersOf(ordered)) {
-    let next = 0;
-    for (const [i, { given }] of readers.entries()) {
-      const end = next + Math.ceil((topic.partitions - next) / (readers.length - i));
-      for (; next < end; next++) given.add(partitionKey(topic.id, next));
-    }
-  }
+  for (const { topics, readers } of poolsOf(ordered))
+    for (const { id, partitions } of topics)
+      for (let i = 0, next = 0; next < partitions; i++) {
+        const end = next + Math.ceil((partitions - next) / (readers.length - i));
+        for (; next < end; next++) readers[i]?.given.add(partitionKey(id, next));
+      }
   return seats.map(({ given }) => given);
 }
 
-/** Evens out the numbers of partitions over all topics, and otherwise leaves each partition where it is. */
+/**
+ * Evens out the numbers of partitions over all topics, and otherwise leaves each partition where it is. It settles the numbers
+ * first, so that no partition moves twice.
+ */
 function uniform(members: readonly Subscriber[], roundsMax: number): readonly PartitionSet[] {
   const seats = members.map(seatOf);
-  const before = new Map<number, Seat>();
-  for (const seat of seats)
-    for (const key of seat.member.target)
-      if (seat.topicIds.has(topicOfKey(key))) before.set(key, seat);
-  const free: { readonly key: number; readonly readers: readonly Seat[] }[] = [];
-  // Members give up what they got first here: their highest partitions, as in Kafka.
-  for (const { topic, readers } of readersOf(seats))
-    for (let partition = topic.partitions - 1; partition >= 0; partition--) {
-      const key = partitionKey(topic.id, partition);
-      if (before.get(key)?.given.add(key) === undefined) free.push({ key, readers });
-    }
-  for (const { key, readers } of free)
-    readers
-      .reduce((one, other) => (other.given.size < one.given.size ? other : one))
-      .given.add(key);
-  // A move can make another possible only if subscriptions differ. The limit bounds the time for those.
-  for (let round = 0; round < roundsMax && evenOut([...seats]); round++);
+  const divisions = divisionsOf(seats);
+  divisions.forEach(level);
+  // A change in one pool can make another uneven, so this goes on until all are even or the work is used up.
+  for (
+    let i = 0, even = 0, left = roundsMax * ROUND_CLAIMS;
+    even < divisions.length && left > 0;
+    i++
+  ) {
+    const division = divisions[i % divisions.length] as Division;
+    even = level(division) ? 1 : even + 1;
+    left -= division.claims.length;
+  }
+  divisions.forEach(deal);
   return seats.map(({ given }) => given);
 }
 
-/** Moves partitions from the fullest members to members with at least two fewer. Returns whether any has moved. */
-function evenOut(seats: Seat[]): boolean {
-  const byLoad = (one: Seat, other: Seat): number => one.given.size - other.given.size;
-  let hasMoved = false;
-  seats.sort(byLoad);
-  for (let giver = seats.at(-1); giver !== undefined; giver = seats.at(-1)) {
-    if (handOver(giver, seats)) {
-      hasMoved = true;
-      seats.sort(byLoad);
-    } else seats.pop();
-  }
-  return hasMoved;
+/** The pools as the last assignment has divided them. Those with the least choice of members come first. */
+function divisionsOf(seats: readonly Seat[]): readonly Division[] {
+  const before = new Map<number, Seat>();
+  for (const seat of seats) for (const key of seat.member.target) before.set(key, seat);
+  const pools = poolsOf(seats).sort((one, other) => one.readers.length - other.readers.length);
+  const bySeat = seats.map((): Claim | undefined => undefined);
+  return pools.map(({ topics, readers }) => {
+    const claims = readers.map((seat): Claim => ({ seat, held: 0, quota: 0 }));
+    for (const claim of claims) bySeat[claim.seat.index] = claim;
+    const partitions = [];
+    // Members give up what comes first here: their highest partitions, as in Kafka.
+    for (const topic of topics)
+      for (let partition = topic.partitions - 1; partition >= 0; partition--) {
+        const key = partitionKey(topic.id, partition);
+        const seat = before.get(key);
+        const owner = seat && bySeat[seat.index];
+        partitions.push({ key, owner });
+        if (owner !== undefined) setQuota(owner, ++owner.held);
+      }
+    for (const { index } of readers) bySeat[index] = undefined;
+    return { partitions, claims };
+  });
 }
 
-/** @param takers The emptiest first. */
-function handOver({ given }: Seat, takers: readonly Seat[]): boolean {
-  for (const taker of takers) {
-    if (taker.given.size + 2 > given.size) return false;
-    const key = given.values().find((one) => taker.topicIds.has(topicOfKey(one)));
-    if (key === undefined) continue;
-    given.delete(key);
-    taker.given.add(key);
-    return true;
+function setQuota(claim: Claim, quota: number): void {
+  claim.seat.load += quota - claim.quota;
+  claim.quota = quota;
+}
+
+/** Sets the quotas of a pool so that they fill its emptiest members up to the same load. Returns whether one has changed. */
+function level({ partitions, claims }: Division): boolean {
+  const elsewhere = ({ seat, quota }: Claim): number => seat.load - quota;
+  // Members that have more than the mean without this pool get none of it. That lowers the mean of the others.
+  let [takers, sum, mean] = [claims, 0, 0];
+  for (let count = 0; count !== takers.length; ) {
+    count = takers.length;
+    sum = takers.reduce((all, claim) => all + elsewhere(claim), partitions.length);
+    mean = Math.floor(sum / count);
+    takers = takers.filter((claim) => elsewhere(claim) <= mean);
   }
-  return false;
+  // The remainder stays where it is, or else returns to where it was.
+  const rank = (claim: Claim): number =>
+    2 * Number(claim.seat.load > mean) + Number(elsewhere(claim) + claim.held > mean);
+  const fuller = new Set<Claim>();
+  for (const wanted of [3, 2, 1, 0])
+    for (const claim of takers) {
+      if (fuller.size === sum % takers.length) break;
+      if (rank(claim) === wanted) fuller.add(claim);
+    }
+  let hasChanged = false;
+  for (const claim of claims) {
+    const quota = Math.max(0, mean - elsewhere(claim)) + Number(fuller.has(claim));
+    hasChanged ||= quota !== claim.quota;
+    setQuota(claim, quota);
+  }
+  return hasChanged;
+}
+
+/** Gives each member its quota. Members take free partitions in turn, which spreads each topic over them. */
+function deal({ partitions, claims }: Division): void {
+  const line = claims.filter(({ held, quota }) => held < quota);
+  let next = 0;
+  for (const { key, owner } of partitions) {
+    if (owner !== undefined && owner.held <= owner.quota) {
+      owner.seat.given.add(key);
+      continue;
+    }
+    if (owner !== undefined) owner.held -= 1;
+    const taker = line[next++];
+    assert(taker !== undefined, "The quotas of a pool must add up to its partitions");
+    taker.seat.given.add(key);
+    if (++taker.held < taker.quota) line.push(taker);
+  }
 }

@@ -53,6 +53,7 @@ import {
   NO_PARTITIONS,
   type PartitionSet,
   partitionSetOf,
+  type ReadableTopic,
 } from "./partition-sets.ts";
 import { searchTopics } from "./topic-patterns.ts";
 
@@ -348,12 +349,15 @@ export class ConsumerGroup {
   #assign(nowMs: number): void {
     if (nowMs < this.#pauseEndMs) return;
     const [head, roster] = [this.#head, this.#roster];
-    const readable = (names: Iterable<string>) =>
-      [...names].flatMap((name) => this.#catalog.byName(name) ?? []);
+    const readable = new Map<string, ReadableTopic>();
     let [topicsSum, items] = [0, 0];
-    for (const { id, name, partitions } of readable(this.topics())) {
+    for (const [name, subscribers] of roster.subscribers) {
+      const topic = this.#catalog.byName(name);
+      if (topic === undefined) continue;
+      readable.set(name, topic);
+      const { id, partitions } = topic;
       topicsSum = (topicsSum + crc32(encodeText(`${id} ${partitions}`))) >>> 0;
-      items += partitions + (roster.subscribers.get(name) ?? 0);
+      items += partitions + subscribers;
     }
     this.#pauseEndMs = nowMs + Math.floor(items / this.#tuning.assignedItemsPerMs);
     if (head.epoch === head.targetEpoch && topicsSum === head.topicsSum) return;
@@ -362,7 +366,7 @@ export class ConsumerGroup {
     const targets = ASSIGNORS[this.protocol](
       members.map(({ memberId, statement, topics, holding }) => ({
         name: statement.instanceId ?? memberId,
-        topics: readable(topics),
+        topics: [...topics].map((name) => readable.get(name)).filter((one) => one !== undefined),
         target: holding.target,
       })),
       this.#tuning.assignRoundsMax,

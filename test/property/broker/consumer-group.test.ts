@@ -249,6 +249,38 @@ test("uniform moves only the share of a new member, and range cuts equal topics 
   ]);
 });
 
+test("uniform halves 76,800 partitions beside 998 members that can take none of them", () => {
+  const large = Array.from({ length: 300 }, (_, id) => ({ id, name: `t${id}`, partitions: 256 }));
+  const small = [{ id: 300, name: "small", partitions: 256 }];
+  const members = Array.from({ length: 1000 }, (_, i) => ({
+    name: `m${i}`,
+    topics: i < 998 ? small : large,
+    target: NO_PARTITIONS,
+  }));
+  const before = uniform(members.slice(0, -1));
+  const after = uniform(members.map((one, i) => ({ ...one, target: before[i] ?? one.target })));
+  expect(after.slice(0, 998)).toEqual(before.slice(0, 998));
+  expect(after.slice(998).map(({ size }) => size)).toEqual([38_400, 38_400]);
+});
+
+test("uniform spreads each topic, and assigns everything even without work left to even out", () => {
+  const topics = [1, 2].map((id) => ({ id, name: `t${id}`, partitions: 12 }));
+  const counts = (lists: (typeof topics)[], roundsMax: number) =>
+    ASSIGNORS.uniform(
+      lists.map((topics, i) => ({ name: `m${i}`, topics, target: NO_PARTITIONS })),
+      roundsMax,
+    ).map((target) => byTopic(target).map(([, { length }]) => length));
+  expect(counts([topics, topics], 0).flat()).toEqual([6, 6, 6, 6]);
+  const chain = [topics.slice(0, 1), topics, topics.slice(1)];
+  expect(counts(chain, 0)).toEqual([[6], [6, 3], [9]]);
+  expect(
+    counts(chain, 1)
+      .flat(2)
+      .reduce((sum, count) => sum + count),
+  ).toBe(24);
+  expect(counts(chain, 1)[0]?.[0]).toBeGreaterThan(6);
+});
+
 test("a pattern matches whole names, never backtracks, and is limited in size and in the work of one search", () => {
   const { patternSizeMax, patternStepsMax } = BROKER_TUNING;
   const isValid = (pattern: string) => isPattern(pattern, patternSizeMax);

@@ -30,7 +30,6 @@ const FORMAT_LIMITS = [
   "broker/kv/key-budget.ts: EMPTY_NAMESPACE_BYTES",
   "broker/kv/namespaces.ts: FLOOR_BYTES",
   "broker/kv/namespaces.ts: ID_MAX",
-  "broker/kv/namespaces.ts: REMOVED_BYTES",
   "broker/rocket/page.ts: MARK_BYTES",
   "log/backup/format.ts: BACKUP_PIECE_BYTES",
   "log/backup/format.ts: END_MARK_BYTES",
@@ -243,6 +242,21 @@ describe("files", () => {
       );
       expect(copies.map(([name]) => name)).toEqual([original]);
     }
+  });
+
+  test("only produce, keys and leases open an entry by hand", async () => {
+    const found: string[] = [];
+    for (const file of tracked.filter((path) => /^src\/.*\.ts$/.test(path)))
+      if (/\bbatcher\s*\.(open|close)\b/.test(await textOf(file))) found.push(file);
+    // All other code calls `writes.add` or `writes.together`, which cost a closure per request.
+    expect(found.sort()).toEqual([
+      "src/broker/kafka/produce-encoded.ts",
+      "src/broker/kv/key-values.ts",
+      "src/broker/produce-batch.ts",
+      "src/broker/produce.ts",
+      "src/broker/queues/hand-out.ts",
+      "src/replica/writes.ts",
+    ]);
   });
 
   test("no file name ends in a number or is as vague as utils", () => {

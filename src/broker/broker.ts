@@ -1,7 +1,6 @@
 // The broker as the HTTP API sees it: passes writes to the module that decides them, and answers reads from committed and
 // applied state. Holds no state of its own. A promise never rejects for a reason that a client can cause.
 
-import { InvariantError } from "../lib/assert.ts";
 import { encodeText } from "../lib/bytes.ts";
 import type { Result } from "../lib/result.ts";
 import { type BackupOptions, partitionKey } from "../log/mod.ts";
@@ -300,32 +299,17 @@ export class Broker {
    * later. Otherwise returns a refusal: the callback is not called, and nothing of the request has entered the log.
    */
   produce(waiter: number, request: ProduceRequest): Refusal | undefined {
-    try {
-      return this.#producer.produce(waiter, request);
-    } catch (error) {
-      // Stop the node: the log entry being built may hold a part of the failed request, so that entry must never be written.
-      throw new InvariantError("A produce request is accepted completely or refused", {
-        cause: error,
-      });
-    }
+    return this.#producer.produce(waiter, request);
   }
 
   /** Submits a batch of records, as `transact` submits a transaction. */
   produceBatch(waiter: number, batch: BatchRequest, note: BatchNote): Refusal | undefined {
-    try {
-      return this.#batches.produce(waiter, batch, note);
-    } catch (error) {
-      throw new InvariantError("A batch is accepted completely or refused", { cause: error });
-    }
+    return this.#batches.produce(waiter, batch, note);
   }
 
   /** Submits encoded records, as `produce` submits a request. The write concern is the node's, but at least a majority. */
   produceEncoded(waiter: number, batch: EncodedBatch): Refusal | undefined {
-    try {
-      return this.#encoded.produce(waiter, batch);
-    } catch (error) {
-      throw new InvariantError("A batch is accepted completely or refused", { cause: error });
-    }
+    return this.#encoded.produce(waiter, batch);
   }
 
   /** The highest times of the records in stretches of partitions. */
@@ -372,13 +356,7 @@ export class Broker {
    * version, and `count` is 0 when nothing was deleted.
    */
   writeKey(waiter: number, request: KvWrite): Refusal | undefined {
-    try {
-      return this.#keyValues.write(waiter, request);
-    } catch (error) {
-      throw new InvariantError("A write of a key is accepted completely or refused", {
-        cause: error,
-      });
-    }
+    return this.#keyValues.write(waiter, request);
   }
 
   /**
@@ -390,11 +368,7 @@ export class Broker {
     transaction: Transaction,
     note: (outcome: TransactionOutcome) => void,
   ): Refusal | undefined {
-    try {
-      return this.#transactions.transact(waiter, transaction, note);
-    } catch (error) {
-      throw new InvariantError("A transaction is accepted completely or refused", { cause: error });
-    }
+    return this.#transactions.transact(waiter, transaction, note);
   }
 
   /** Reads a key of the key-value store. `KeyReads` documents this method, `hasExpired`, `listKeys` and `namespaces`. */

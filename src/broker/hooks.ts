@@ -1,10 +1,9 @@
 // Stores the verified events of webhooks on the leader, each once. A record and the memory of its event share one log entry.
 // The memory ends at its time or with its topic, and never to make room: at the limit, new events are refused.
 
-import { InvariantError } from "../lib/assert.ts";
 import { decodeLatin1 } from "../lib/bytes.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
-import { putCommand } from "../model/command-codec.ts";
+import { encodeCommand, putCommand } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { FEATURE } from "../model/features.ts";
 import { type PlainRecord, requestFor } from "../model/produce.ts";
@@ -14,9 +13,6 @@ import { type EventPlace, eventKept, noSuchTopic, type Topic } from "../topics/m
 import { nextPartition } from "./produce.ts";
 import type { RecordRules } from "./record-rules.ts";
 import type { BrokerTuning } from "./tuning.ts";
-
-/** Room in a log entry for the command that remembers or forgets an event. */
-const REMEMBERED_BYTES = 64;
 
 const TOO_EARLY = refuse(
   "upgrade_pending",
@@ -93,39 +89,29 @@ export class HookReceiver {
     const logged = earlier === undefined ? this.#log(topic, name, event) : succeed(earlier);
     if (!logged.ok) return Promise.resolve(logged);
     const { index, partition, offset } = logged.value;
-    const stored = succeed({ partition, offset, isRepeat: earlier !== undefined });
-    return new Promise((resolve) =>
-      callbacks.add(
-        index,
-        () => resolve(stored),
-        (lost) => resolve(fail(lost)),
-      ),
-    );
+    return callbacks.wait(index, { partition, offset, isRepeat: earlier !== undefined });
   }
 
   #log(topic: Topic, name: string, event: HookEvent): Result<Logged, Refusal> {
     const { batcher, gate, writes } = this.#replica;
     const partition = nextPartition(topic, event.record.key);
     const request = requestFor(topic.id, partition, event.record);
-    const bytes = Batcher.dataBytes(request) + REMEMBERED_BYTES;
+    const sample = eventKept(topic.id, event.digest, { partition, offset: 0 }, 0);
+    const bytes = Batcher.dataBytes(request) + encodeCommand(sample).length;
     const refusal =
       this.#refusalOf(topic) ??
       this.#rules.refusal(topic, request) ??
       gate.diskRefusal ??
       gate.sizeRefusal(bytes);
     if (refusal !== undefined) return fail(refusal);
-    try {
-      batcher.open(bytes);
+    return writes.together(bytes, () => {
       const offset = this.#rules.append(topic, partition, request);
       const logged = { partition, offset, index: writes.openIndex };
       const kept = eventKept(topic.id, event.digest, logged, writes.entryMs + event.rememberMs);
       batcher.addCommand((writer) => putCommand(writer, kept));
       this.#unapplied.set(name, logged, logged.index);
-      writes.wantSubmit();
       return succeed(logged);
-    } catch (error) {
-      throw new InvariantError("An event is accepted completely or refused", { cause: error });
-    }
+    });
   }
 
   #refusalOf({ name, mode }: Topic): Refusal | undefined {
@@ -144,18 +130,14 @@ export class HookReceiver {
 
   /** Writes the removals of some expired events. */
   tick(): void {
-    const { batcher, gate, state, time, writes } = this.#replica;
+    const { gate, state, time, writes } = this.#replica;
     if (state.hookEvents.size === 0 || gate.refusal !== undefined || this.#step.size > 0) return;
     const rowsMax = Math.ceil(this.#tuning.hookEventsSweptMax / state.hookEvents.size);
     const removals = [...state.hookEvents.values()].flatMap((events) =>
       events.expired(time.now(), rowsMax),
     );
     if (removals.length === 0) return;
-    for (const removal of removals) {
-      batcher.open(REMEMBERED_BYTES);
-      batcher.addCommand((writer) => putCommand(writer, removal));
-    }
+    for (const removal of removals) writes.add(removal);
     this.#step.set("", true, writes.openIndex);
-    writes.wantSubmit();
   }
 }

@@ -94,9 +94,9 @@ export class KeyShares implements KeyGuard {
       if (keys.sizeOf(outcome.topicId) >= share && !owners?.isReserved(key, outcome)) continue;
       // An earlier leader may have renewed it.
       if (owners !== undefined && keys.hasCopyFrom(this.#cursor, key, outcome)) continue;
-      replica.batcher.open(rememberedBytes(key) + outcome.detail.length);
-      replica.batcher.addCommand((writer) => putRemembered(writer, outcome, key));
-      replica.writes.wantSubmit();
+      replica.writes.together(rememberedBytes(key) + outcome.detail.length, () =>
+        replica.batcher.addCommand((writer) => putRemembered(writer, outcome, key)),
+      );
       this.keyAdded();
       this.renewed += 1;
       left -= tuning.looksPerRenewal - 1;

@@ -109,6 +109,7 @@ export class BatchProducer {
       return;
     }
     replica.concerns.add(batch.ack, waiter, 0, count, 0, firstWrite(key));
+    replica.batcher.close();
     replica.writes.wantSubmit();
   }
 

@@ -90,6 +90,7 @@ export class Producer {
       partition,
       firstWrite(key),
     );
+    replica.batcher.close();
     replica.writes.wantSubmit();
     return undefined;
   }

@@ -44,7 +44,7 @@ export class RecordRules {
     return this.#leads.refusal(topic, eventMs, eventMs, nowMs);
   }
 
-  /** Raises the time lead of a partition for an accepted event time. Call it before `Batcher.open`: it may close the entry. */
+  /** Raises the time lead of a partition for an accepted event time. Call it before the change with the records begins. */
   prepare(topic: Topic, partition: number, traits: RecordTraits | undefined): void {
     if (traits !== undefined && !topic.settings.isAppendTime)
       this.#leads.raise(topic.id, partition, traits.eventTimeMs);

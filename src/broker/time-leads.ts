@@ -3,21 +3,13 @@
 // time begins there.
 
 import { ByteWriter, viewOf } from "../lib/bytes.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../model/command-codec.ts";
 import { type Refusal, refuse } from "../model/errors.ts";
 import { FEATURE } from "../model/features.ts";
-import {
-  KEYED_FIXED_BYTES,
-  KEYED_TABLE,
-  LEAD_MS_DEFAULT,
-  LEAD_MS_MIN,
-  NO_KEY,
-} from "../model/keyed-commands.ts";
+import { KEYED_TABLE, LEAD_MS_DEFAULT, LEAD_MS_MIN, NO_KEY } from "../model/keyed-commands.ts";
 import { EVENT_TIME_MS_MAX } from "../model/record.ts";
 import type { Pending, Replica } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 
-const LEAD_RESERVED_BYTES = COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + 4;
 /** The stored lead that stands for any length. */
 const UNBOUNDED = 2 ** 32 - 1;
 
@@ -81,10 +73,10 @@ export class TimeLeads {
 
   /**
    * Raises the lead of a partition, if records with event times up to `eventMs` need it. `refusal` must have accepted the
-   * time. May close the entry being built, so call it before `Batcher.open` reserves the space for the records.
+   * time. This is a change of its own, so call it before the change with the records begins.
    */
   raise(topicId: number, partition: number, eventMs: number): void {
-    const { batcher, writes } = this.#replica;
+    const { writes } = this.#replica;
     const aheadMs = eventMs < 0 ? 0 : eventMs - writes.entryMs;
     if (aheadMs <= LEAD_MS_MIN) return;
     const key = `${topicId} ${partition}`;
@@ -92,10 +84,7 @@ export class TimeLeads {
     // With powers of two, the lead of a partition is written at most 23 times.
     const leadMs = 2 ** Math.ceil(Math.log2(aheadMs));
     const value = new ByteWriter(4).u32(Math.min(leadMs, UNBOUNDED)).written();
-    batcher.open(LEAD_RESERVED_BYTES);
-    batcher.addCommand((writer) =>
-      putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),
-    );
-    this.#pending.set(key, leadMs, writes.openIndex);
+    const index = writes.add({ kind: "keyedSet", ...placeOf(topicId, partition), value });
+    this.#pending.set(key, leadMs, index);
   }
 }

@@ -150,7 +150,9 @@ export class Transactions {
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "kv", i);
     }
     const checked = { placed: placed.value, acked: [...acked.values()], scheduled, nowMs };
-    this.#write(waiter, decided, checked, bytes, note);
+    for (const { topic, partition, request } of placed.value)
+      this.#parts.rules.prepare(topic, partition, request.traits);
+    replica.writes.together(bytes, () => this.#write(waiter, decided, checked, note));
     return undefined;
   }
 
@@ -180,19 +182,15 @@ export class Transactions {
     return succeed(steps);
   }
 
-  /** Adds all changes of a transaction to one log entry, after all checks have passed. */
+  /** Adds all changes of a transaction to the log entry being built, after all checks have passed. */
   #write(
     waiter: number,
     transaction: Omit<Transaction, "kv"> & { readonly kv: readonly KvStep[] },
     { placed, acked, scheduled, nowMs }: Checked,
-    bytes: number,
     note: (outcome: TransactionOutcome) => void,
   ): void {
     const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#parts;
     const { idempotencyKey, kv, ack } = transaction;
-    for (const { topic, partition, request } of placed)
-      rules.prepare(topic, partition, request.traits);
-    replica.batcher.open(bytes);
     for (const { topic, partition, request } of placed) rules.append(topic, partition, request);
     for (const { topic, group, partition, offset } of transaction.commit) {
       const { id } = replica.state.byName(topic) ?? { id: 0 };
@@ -226,7 +224,6 @@ export class Transactions {
     }
     note(outcome);
     replica.concerns.add(ack, waiter, 0, 0, 0, firstWrite(idempotencyKey));
-    replica.writes.wantSubmit();
   }
 
   /** Checks one precondition of a transaction. Returns a refusal if it fails, otherwise undefined. */

@@ -5,7 +5,7 @@
 //   kind u8 | body length u24 | body
 
 import { assert } from "../lib/assert.ts";
-import { type ByteWriter, decodeText, encodeText, getU64, putU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, putU64, viewOf } from "../lib/bytes.ts";
 import { type Membership, parseMembership } from "./cluster.ts";
 import {
   KEYED_FIXED_BYTES,
@@ -241,6 +241,13 @@ export function putCommand(writer: ByteWriter, command: ControlCommand): void {
       break;
   }
   finishCommand(writer, at, COMMAND[command.kind]);
+}
+
+/** The bytes of a command, as `putCommand` writes them. */
+export function encodeCommand(command: ControlCommand): Uint8Array {
+  const writer = new ByteWriter();
+  putCommand(writer, command);
+  return writer.written();
 }
 
 /** Whether a kind of command states what happened to a message of a work queue. */

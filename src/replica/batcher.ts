@@ -1,9 +1,10 @@
 // Builds log entries in a write buffer, after the space for the write's frame header. They are written to disk from that
 // buffer. Records are encoded once, in order of arrival. Sealing (closing) an entry sorts them into one batch per
 // partition. Requests that arrive while a write is in flight share the next write, so batches grow with the load and need
-// no linger timer.
+// no linger timer. Each change is written between `open` and `close`. One that throws or outgrows its reservation is
+// never closed, and the batcher then refuses all further work, so no caller can catch its way to a partial entry.
 
-import { assert } from "../lib/assert.ts";
+import { assert, InvariantError } from "../lib/assert.ts";
 import { ByteWriter } from "../lib/bytes.ts";
 import { crc32 } from "../lib/checksum.ts";
 import {
@@ -86,6 +87,14 @@ export class Batcher {
   readonly #header: EntryHeader = newEntryHeader();
   #scratch = new Uint8Array(0);
 
+  // The change that is being written, between `open` and `close`.
+  #isChanging = false;
+  /** What is left of its reservation. Negative during an addition, and for good after one has failed. */
+  #leftBytes = 0;
+  /** Number of chunks that the entry may have without a charge to the reservation. */
+  #chunksFree = 0;
+  #failed: InvariantError | undefined;
+
   /**
    * @param options.chain The last entry of the log.
    * @param options.writeBytesMax Maximum size of a disk write: what a new segment can hold.
@@ -131,8 +140,51 @@ export class Batcher {
     return this.#timestampMs;
   }
 
-  /** Ensures that a log entry is being built and has space for `bytes` more of records and commands. */
+  /**
+   * Begins a change, and reserves `bytes` in one log entry for its records and commands. They include `CHUNK_COMMAND_BYTES`
+   * for each partition after the first. Only hot paths call this: others use `Writes.add` or `Writes.together`.
+   */
   open(bytes: number): void {
+    this.assertWhole();
+    this.#makeRoom(bytes);
+    this.#isChanging = true;
+    this.#leftBytes = bytes;
+    this.#chunksFree = this.#chunks.length + 1;
+  }
+
+  /** Declares the change complete. Never call it in a `finally`. The entry stays open for other changes. */
+  close(): void {
+    this.#takeReservation();
+    this.#isChanging = false;
+  }
+
+  /** Throws an `InvariantError` if a change has begun and is not complete. */
+  assertWhole(): void {
+    if (this.#isChanging) throw this.#failure();
+  }
+
+  /** Returns what is left of the reservation. The change counts as failed until `#keepReservation`. */
+  #takeReservation(): number {
+    const leftBytes = this.#leftBytes;
+    assert(this.#isChanging, "A change must reserve its bytes first");
+    if (leftBytes < 0) throw this.#failure();
+    this.#leftBytes = -1;
+    return leftBytes;
+  }
+
+  #keepReservation(leftBytes: number): void {
+    if (leftBytes >= 0) this.#leftBytes = leftBytes;
+    else throw this.#failure(`A change wrote ${-leftBytes} bytes beyond its reservation`);
+  }
+
+  /** The first failure is repeated, because a caller may have swallowed it. */
+  #failure(message = "A change was left unfinished in the middle of an entry"): InvariantError {
+    this.#leftBytes = -1;
+    this.#failed ??= new InvariantError(message);
+    return this.#failed;
+  }
+
+  #makeRoom(bytes: number): void {
     if (this.#isOpen && this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES > 0) {
       const data = this.#dataEnd - this.#entryStart - ENTRY_HEADER_BYTES + bytes;
       if (data > this.#entryDataBytesMax) this.seal();
@@ -191,8 +243,9 @@ export class Batcher {
     baseOffset: number,
     request: ProduceRequest,
   ): void {
+    const leftBytes = this.#takeReservation();
     const slab = this.#slab;
-    assert(this.#isOpen && slab !== undefined, "An entry must be open");
+    assert(slab !== undefined, "An entry must be open");
     const { key, headers, body, ranges, count, traits } = request;
     const start = this.#dataEnd;
     let at = start;
@@ -218,7 +271,10 @@ export class Batcher {
     this.#dataEnd = at;
     this.#records += count;
     this.added += 1;
+    const chunksPaid = Math.max(this.#chunks.length, this.#chunksFree);
     this.#addRun(topicId, partition, baseOffset, count, start, at);
+    const chunkBytes = this.#chunks.length > chunksPaid ? CHUNK_COMMAND_BYTES : 0;
+    this.#keepReservation(leftBytes - (at - start) - chunkBytes);
   }
 
   #addRun(
@@ -261,8 +317,9 @@ export class Batcher {
 
   /** Appends a command to the log entry being built, in which `open` has reserved the space. */
   addCommand(write: (writer: ByteWriter) => void): void {
-    assert(this.#isOpen, "An entry must be open");
+    const end = this.#commands.length + this.#takeReservation();
     write(this.#commands);
+    this.#keepReservation(end - this.#commands.length);
     this.#commandCount += 1;
     this.added += 1;
   }
@@ -270,7 +327,7 @@ export class Batcher {
   /** Appends the no-op log entry with which a new leader begins its term. */
   addNoOp(): void {
     if (this.#isOpen) this.seal();
-    this.open(0);
+    this.#makeRoom(0);
     this.#sealAs(ENTRY_KIND.noOp);
   }
 
@@ -280,6 +337,7 @@ export class Batcher {
   }
 
   #sealAs(kind: number, isConfiguration = false): void {
+    this.assertWhole();
     const slab = this.#slab;
     assert(this.#isOpen && slab !== undefined, "An entry must be open");
     const dataStart = this.#entryStart + ENTRY_HEADER_BYTES;
@@ -339,6 +397,7 @@ export class Batcher {
 
   /** Discards the log entry being built, which has no index yet. */
   dropOpen(): void {
+    this.assertWhole();
     if (!this.#isOpen) return;
     this.#forgetOpen();
     if (this.#writeEntries === 0) this.#closeWrite();

@@ -2,15 +2,8 @@
 // their marks: it takes tombstones through the cycle that `log/DESIGN.md` describes, and states the partitions' sizes.
 
 import { bytesBetween, type KeyRule, partitionKey } from "../log/mod.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../model/command-codec.ts";
-import {
-  type CompactionMarks,
-  MARKS_BYTES,
-  marksSet,
-  NO_MARKS,
-} from "../model/compaction-marks.ts";
+import { type CompactionMarks, marksSet, NO_MARKS } from "../model/compaction-marks.ts";
 import { FEATURE } from "../model/features.ts";
-import { KEYED_FIXED_BYTES } from "../model/keyed-commands.ts";
 import type { Topic, TopicsState } from "../topics/mod.ts";
 import { CleanScan } from "./clean-scan.ts";
 import type { Consensus } from "./consensus.ts";
@@ -18,8 +11,6 @@ import type { Gate } from "./gate.ts";
 import type { Healing } from "./healing/healing.ts";
 import type { LogClock } from "./log-clock.ts";
 import type { Writes } from "./writes.ts";
-
-const MARKS_RESERVED_BYTES = COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + MARKS_BYTES;
 
 /** The components of a replica that compaction by key uses. */
 interface Parts {
@@ -143,10 +134,8 @@ export class Compaction {
     for (const marked of partitions) {
       const next = this.#next(marked);
       if (next === marked.marks) continue;
-      writes.batcher.open(MARKS_RESERVED_BYTES);
-      const command = marksSet(marked.topic.id, marked.partition, next);
-      writes.batcher.addCommand((writer) => putCommand(writer, command));
-      this.#written = { term, index: writes.openIndex };
+      const index = writes.add(marksSet(marked.topic.id, marked.partition, next));
+      this.#written = { term, index };
       if (--left === 0) break;
     }
     if (left === 0) this.#lookMs = nowMs;

@@ -299,6 +299,7 @@ export class Replica {
 
   /** Runs one iteration of the replica's loop. Throws `FatalError` and `InvariantError`: both stop the node. */
   turn(): void {
+    this.batcher.assertWhole();
     this.consensus.turnBegins();
     if (this.#isDetached) return;
     this.turns.begin("peers");

@@ -1,6 +1,7 @@
 // Requests that wait for the log: produce requests, callbacks that wait for an entry, and readers that wait for records.
 
 import { assert } from "../lib/assert.ts";
+import { fail, type Result, succeed } from "../lib/result.ts";
 import { partitionKey } from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
 import type { Refusal } from "../model/errors.ts";
@@ -263,6 +264,20 @@ export class EntryCallbacks {
     let at = this.#waiting.length;
     while (at > 0 && (this.#waiting[at - 1]?.index ?? 0) > index) at -= 1;
     this.#waiting.splice(at, 0, { index, run, lost });
+  }
+
+  /**
+   * Resolves with `answer` once the unapplied entry at `index` is applied. If this node loses the lead first, the refusal
+   * tells whether the entry may be stored, which that of `Term.after` does not.
+   */
+  wait<T>(index: number, answer: T): Promise<Result<T, Refusal>> {
+    return new Promise((resolve) =>
+      this.add(
+        index,
+        () => resolve(succeed(answer)),
+        (refusal) => resolve(fail(refusal)),
+      ),
+    );
   }
 
   /** Runs the callbacks that wait for log entries up to `appliedIndex`. */

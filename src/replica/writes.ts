@@ -1,12 +1,12 @@
 // Writes entries to the log, one disk write at a time. A leader builds entries from requests; a follower receives them
 // complete. Entries stay in memory until they are applied.
 
-import { assert } from "../lib/assert.ts";
-import { ByteWriter, viewOf } from "../lib/bytes.ts";
+import { assert, InvariantError } from "../lib/assert.ts";
+import { viewOf } from "../lib/bytes.ts";
 import { Histogram } from "../lib/histogram.ts";
 import { type ChainEnd, newEntryHeader, type RecoveredLog, readEntryHeader } from "../log/mod.ts";
 import type { Membership } from "../model/cluster.ts";
-import { type ControlCommand, putCommand } from "../model/command-codec.ts";
+import { type ControlCommand, encodeCommand } from "../model/command-codec.ts";
 import { UnappliedEntries } from "./apply.ts";
 import { Batcher } from "./batcher.ts";
 import type { Consensus } from "./consensus.ts";
@@ -79,6 +79,38 @@ export class Writes {
     return this.batcher.isOpen ? this.batcher.timestampMs : this.#time.now();
   }
 
+  /** Adds commands to one log entry, which other changes may share, and schedules its write. Returns the entry's index. */
+  add(...commands: readonly ControlCommand[]): number {
+    this.#put(commands);
+    this.wantSubmit();
+    return this.openIndex;
+  }
+
+  /**
+   * Puts all that `fill` adds into one log entry, the one at `openIndex`, and schedules its write. Returns the result of
+   * `fill`. The node stops if `fill` throws, adds more than `bytes` (see `Batcher.open`) or begins another change.
+   */
+  together<T>(bytes: number, fill: () => T): T {
+    this.batcher.open(bytes);
+    try {
+      const result = fill();
+      this.batcher.close();
+      this.wantSubmit();
+      return result;
+    } catch (cause) {
+      if (cause instanceof InvariantError) throw cause;
+      throw new InvariantError(`A change failed in the middle of an entry: ${cause}`, { cause });
+    }
+  }
+
+  #put(commands: readonly ControlCommand[]): void {
+    const { batcher } = this;
+    const encoded = commands.map(encodeCommand);
+    batcher.open(encoded.reduce((sum, { length }) => sum + length, 0));
+    for (const bytes of encoded) batcher.addCommand((writer) => writer.raw(bytes));
+    batcher.close();
+  }
+
   /**
    * Puts control commands into a log entry of their own, so that they keep their place between earlier and later requests.
    * Returns the entry's index.
@@ -98,13 +130,7 @@ export class Writes {
     const { raft } = this.#consensus;
     assert(raft.role === "leader", "Only a leader may propose commands");
     if (batcher.isOpen) batcher.seal();
-    const encoded = commands.map((command) => {
-      const writer = new ByteWriter();
-      putCommand(writer, command);
-      return writer.written();
-    });
-    batcher.open(encoded.reduce((sum, { length }) => sum + length, 0));
-    for (const bytes of encoded) batcher.addCommand((writer) => writer.raw(bytes));
+    this.#put(commands);
     batcher.seal(isConfiguration);
     this.#consensus.wantTurn();
     return raft.lastIndex;

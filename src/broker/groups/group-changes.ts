@@ -155,7 +155,7 @@ export class GroupChanges {
       const { committedOffset: offset } = outcomes[i] ?? NOTHING_COMMITTED;
       return offset === undefined ? [] : [{ partition, offset }];
     });
-    return this.#move(topic, group, places, succeed(outcomes));
+    return this.#move(topic, group, places, outcomes);
   }
 
   /**
@@ -191,7 +191,7 @@ export class GroupChanges {
     topic: Topic,
     group: Uint8Array,
     places: readonly PartitionOffset[],
-    answer: Result<T, Refusal>,
+    answer: T,
   ): Answer<T> {
     const replica = this.#replica;
     const higher = places.filter(
@@ -202,7 +202,8 @@ export class GroupChanges {
       const isApplied = places.every(
         ({ partition, offset }) => replica.state.groups.get(topic.id, partition, group) === offset,
       );
-      return isApplied ? Promise.resolve(answer) : settled(replica, () => Promise.resolve(answer));
+      const done = Promise.resolve(succeed(answer));
+      return isApplied ? done : settled(replica, () => done);
     }
     return this.#write(topic, group, higher, "add", answer);
   }
@@ -213,31 +214,18 @@ export class GroupChanges {
     group: Uint8Array,
     places: readonly PartitionOffset[],
     how: "add" | "reset",
-    answer: Result<T, Refusal>,
+    answer: T,
   ): Answer<T> {
     const replica = this.#replica;
     const partitions = places.map(({ partition }) => partition);
     const tooMany = this.#groupCommits.refusal(topic.id, group, partitions);
     if (tooMany !== undefined) return settled(replica, () => refused(tooMany));
     if (replica.callbacks.size >= this.#waitingMax) return refused(TOO_MANY);
-    replica.batcher.open(places.length * GroupCommits.bytesOf(group));
-    for (const { partition, offset } of places)
-      this.#groupCommits[how](topic.id, partition, group, offset);
-    replica.writes.wantSubmit();
-    return this.#applied(answer);
-  }
-
-  /** Resolves with `answer` once the log entry that is being built is applied. */
-  #applied<T>(answer: Result<T, Refusal>): Answer<T> {
-    const { callbacks } = this.#replica;
-    const { openIndex } = this.#replica.writes;
-    return new Promise((resolve) =>
-      callbacks.add(
-        openIndex,
-        () => resolve(answer),
-        (lost) => resolve(fail(lost)),
-      ),
-    );
+    replica.writes.together(places.length * GroupCommits.bytesOf(group), () => {
+      for (const { partition, offset } of places)
+        this.#groupCommits[how](topic.id, partition, group, offset);
+    });
+    return replica.callbacks.wait(replica.writes.openIndex, answer);
   }
 
   /**
@@ -296,7 +284,7 @@ export class GroupChanges {
     }));
     return request.isDryRun
       ? Promise.resolve(succeed(moved))
-      : this.#write(topic, group, places, "reset", succeed(moved));
+      : this.#write(topic, group, places, "reset", moved);
   }
 
   /** Deletes a consumer group from all partitions of a topic. */
@@ -331,7 +319,7 @@ export class GroupChanges {
       );
     }
     for (const partition of partitions) this.#groupCommits.delete(topic.id, partition, group);
-    return this.#applied(succeed(undefined)).then((deleted) => {
+    return replica.callbacks.wait(replica.writes.openIndex, undefined).then((deleted) => {
       if (deleted.ok) this.#members.deleted(request.group);
       return deleted;
     });

@@ -231,10 +231,9 @@ export class GroupCommits {
 
   /** Deletes a consumer group's committed offset in one partition. */
   delete(topicId: number, partition: number, group: Uint8Array): void {
-    const replica = this.#replica;
-    replica.batcher.open(GroupCommits.bytesOf(group));
-    this.remove(topicId, partition, group);
-    replica.writes.wantSubmit();
+    this.#replica.writes.together(GroupCommits.bytesOf(group), () =>
+      this.remove(topicId, partition, group),
+    );
   }
 
   /** Adds the deletion of a committed offset to the log entry being built, which must have space for it. */
@@ -252,10 +251,10 @@ export class GroupCommits {
     // A plain commit would clear the note, and cannot name the place before the first record.
     const isPlain = offset !== NONE && note === NO_NOTE;
     if (!isPlain && !(this.#mayPosition && this.has(topicId, partition, group))) return;
-    replica.batcher.open(GroupCommits.bytesOf(group) + note.metadata.length);
-    if (isPlain) this.add(topicId, partition, group, offset);
-    else this.position(topicId, partition, group, offset, note);
-    replica.writes.wantSubmit();
+    replica.writes.together(GroupCommits.bytesOf(group) + note.metadata.length, () => {
+      if (isPlain) this.add(topicId, partition, group, offset);
+      else this.position(topicId, partition, group, offset, note);
+    });
   }
 }
 

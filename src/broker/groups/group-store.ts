@@ -3,7 +3,7 @@
 
 import { crc32 } from "../../lib/checksum.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
+import { COMMAND_HEADER_BYTES } from "../../model/command-codec.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { FEATURE } from "../../model/features.ts";
 import {
@@ -207,17 +207,13 @@ export class GroupStore {
 
   /** Adds commands to one entry, or to several if they do not fit. */
   #add(commands: readonly KeyedCommand[]): void {
-    const { batcher, callbacks, consensus, writes } = this.#replica;
+    const { callbacks, consensus, writes } = this.#replica;
     const bytes = commands.reduce((sum, command) => sum + bytesOf(command), 0);
     const isOneEntry =
       bytes <=
       Math.min(GroupStore.valueBytesMax(this.#replica), consensus.tuning.entryDataBytesMax);
-    if (isOneEntry) batcher.open(bytes);
-    for (const command of commands) {
-      if (!isOneEntry) batcher.open(bytesOf(command));
-      batcher.addCommand((writer) => putCommand(writer, command));
-    }
-    writes.wantSubmit();
+    if (isOneEntry) writes.add(...commands);
+    else for (const command of commands) writes.add(command);
     this.#applied = new Promise((resolve) => {
       const end = (outcome: Stored): void => {
         this.#unapplied.delete(end);

@@ -314,7 +314,7 @@ export class KafkaGroups {
     return (this.group(name)?.state ?? "Empty") !== "Empty";
   }
 
-  /** Checks the positions of a plain name against the topics and the limits. The caller opens an entry with room for them, and has them written. */
+  /** Checks the positions of a plain name against the topics and the limits. The caller writes them with `Writes.together`. */
   plan(name: string, positions: readonly Position[]): PositionPlan {
     const { commits } = this.#parts;
     const group = encodeText(name);
@@ -362,14 +362,12 @@ export class KafkaGroups {
       return refused("groupIdNotFound");
     if (error !== undefined) return refused(error);
     const plan = this.plan(group, positions);
-    const write = (): void => {
-      plan.write();
+    return this.#write(plan, () => {
       for (const [i, position] of positions.entries()) {
         const topic = plan.errors[i] === undefined ? this.#topicOf(position) : undefined;
         if (topic) commits.onCommitted({ topicId: topic.id, partition: position.partition, group });
       }
-    };
-    return this.#write({ ...plan, write });
+    });
   }
 
   #exists(id: string): boolean {
@@ -378,23 +376,19 @@ export class KafkaGroups {
     return this.group(id) !== undefined || this.positions(plainOf(id)).some(isOwn);
   }
 
-  #write({ errors, bytes, write }: PositionPlan): Outcome<Errors> {
+  /** @param follow Adds further changes, for which the answer waits too. */
+  #write({ errors, bytes, write }: PositionPlan, follow?: () => void): Outcome<Errors> {
     const { replica, waitingMax } = this.#parts;
     const { gate, callbacks } = replica;
     if (bytes === 0) return Promise.resolve(succeed(errors));
     if (gate.refusal !== undefined) return refused("notCoordinator");
     if (callbacks.size >= waitingMax) return refused("coordinatorLoading");
     if (gate.sizeRefusal(bytes) !== undefined) return refused("invalidCommitOffsetSize");
-    replica.batcher.open(bytes);
-    write();
-    replica.writes.wantSubmit();
-    return new Promise((resolve) =>
-      callbacks.add(
-        replica.writes.openIndex,
-        () => resolve(succeed(errors)),
-        () => resolve(fail("notCoordinator")),
-      ),
-    );
+    replica.writes.together(bytes, write);
+    follow?.();
+    return callbacks
+      .wait(replica.writes.openIndex, errors)
+      .then((applied) => (applied.ok ? applied : fail("notCoordinator")));
   }
 
   /** The applied positions of a plain name in a topic, or in all topics. Reading them counts as use of the group. */

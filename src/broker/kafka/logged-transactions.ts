@@ -3,7 +3,7 @@
 
 import { encodeText } from "../../lib/bytes.ts";
 import { partitionKey } from "../../log/mod.ts";
-import { putCommand } from "../../model/command-codec.ts";
+import { encodeCommand, putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import type { EncodedBatch } from "../../model/produce.ts";
@@ -30,7 +30,11 @@ import { ownerOfId } from "./id-owners.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
 /** The space that a command of `transaction-commands.ts` needs in an entry, besides an id, a group or metadata. */
-export const COMMAND_RESERVED_BYTES = 64;
+const COMMAND_RESERVED_BYTES = 64;
+/** The space that `addRange` needs in an entry. */
+export const RANGE_RESERVED_BYTES = encodeCommand(
+  rangeSet({ topicId: 0, partition: 0 }, { first: 0, next: 0, number: 0 }),
+).length;
 /** Approximate memory of the objects of a transaction or a position, in the state and at the leader. */
 const OVERHEAD_BYTES = 1024;
 
@@ -198,8 +202,7 @@ export class LoggedTransactions {
     for (const running of this.#holders.get(name) ?? []) {
       const position = running.positions.get(name);
       if (position === undefined || position.order > order) continue;
-      this.#parts.replica.batcher.open(bytesOf(position));
-      this.#add(positionRemoved(running.head.number, position));
+      this.#parts.replica.writes.add(positionRemoved(running.head.number, position));
       this.#release(running, name);
     }
   }
@@ -207,16 +210,18 @@ export class LoggedTransactions {
   /** Opens a transaction; undefined if the open ones take all their memory. */
   open(id: string, state: IdState): Running | undefined {
     const { replica, ids } = this.#parts;
-    const { batcher, clock, self } = replica;
+    const { batcher, clock, self, writes } = replica;
     if (!this.#memoryLimit.admits(ownerOfId(this.#parts.shares, state))) return undefined;
     const number = ++this.#lastNumber;
-    batcher.open(2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES));
-    const logTag = logTagOf(self.clusterId);
-    const head = { number, id, startMs: batcher.timestampMs, logTag, isCommitted: false };
-    this.#add(numberTaken(number));
-    this.#add(transactionSet(head));
-    ids.set(id, { ...state, phase: "open", transaction: number, replaced: NOBODY });
-    return this.#begin(head, clock.monotonicMs() + state.timeoutMs, Number.NEGATIVE_INFINITY);
+    const bytes = 2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES);
+    return writes.together(bytes, () => {
+      const logTag = logTagOf(self.clusterId);
+      const head = { number, id, startMs: batcher.timestampMs, logTag, isCommitted: false };
+      this.#add(numberTaken(number));
+      this.#add(transactionSet(head));
+      ids.set(id, { ...state, phase: "open", transaction: number, replaced: NOBODY });
+      return this.#begin(head, clock.monotonicMs() + state.timeoutMs, Number.NEGATIVE_INFINITY);
+    });
   }
 
   /** Why a transaction may not write another batch. Aborted ranges stay until their records are deleted or packed. */
@@ -229,7 +234,7 @@ export class LoggedTransactions {
     return refuse("limit_exceeded", message, fields);
   }
 
-  /** Adds the range of a batch to the entry that has its records, which must have `COMMAND_RESERVED_BYTES` of space. */
+  /** Adds the range of a batch to the entry that has its records, which must have `RANGE_RESERVED_BYTES` of space. */
   addRange(batch: EncodedBatch, firstOffset: number): void {
     const { state, writes } = this.#parts.replica;
     const { topicId, partition, count, transaction: number } = batch;
@@ -254,7 +259,7 @@ export class LoggedTransactions {
 
   /** Adds checked positions to a transaction. Returns false, and adds none, if its end would not fit one entry or they lack memory. */
   addPositions(running: Running, positions: readonly NewPosition[]): boolean {
-    const { batcher, gate, writes } = this.#parts.replica;
+    const { gate, writes } = this.#parts.replica;
     const sumOf = (some: readonly NewPosition[]): number =>
       some.reduce((sum, position) => sum + bytesOf(position), 0);
     const bytes = sumOf(positions);
@@ -267,13 +272,13 @@ export class LoggedTransactions {
     const memoryBytes = 2 * grownBytes + (positions.length - replaced.size) * OVERHEAD_BYTES;
     if (grownBytes > 0 && !this.#memoryLimit.admits(running.scope, memoryBytes)) return false;
     if (bytes === 0) return true;
-    batcher.open(bytes);
-    for (const added of positions) {
-      const position = { ...added, order: this.#lastOrder + 1 };
-      this.#add(positionSet(running.head.number, position));
-      this.#hold(running, position);
-    }
-    writes.wantSubmit();
+    writes.together(bytes, () => {
+      for (const added of positions) {
+        const position = { ...added, order: this.#lastOrder + 1 };
+        this.#add(positionSet(running.head.number, position));
+        this.#hold(running, position);
+      }
+    });
     return true;
   }
 
@@ -282,20 +287,21 @@ export class LoggedTransactions {
     const { replica, ids } = this.#parts;
     const { head, positionBytes } = running;
     const positions = [...running.positions.values()];
-    replica.batcher.open(
-      positionBytes + 2 * TransactionalIds.bytesOf(head.id, next) + COMMAND_RESERVED_BYTES,
-    );
-    for (const position of positions) {
-      if (isCommit) this.#position(position);
-      this.#add(positionRemoved(head.number, position));
-      this.#release(running, nameOf(position));
-    }
-    this.#add(
-      isCommit ? transactionSet({ ...head, isCommitted: true }) : transactionRemoved(head.number),
-    );
-    ids.set(head.id, next);
-    this.#running.delete(head.id);
-    this.#memory.add(running.scope, -memoryOf(running));
+    const bytes =
+      positionBytes + 2 * TransactionalIds.bytesOf(head.id, next) + COMMAND_RESERVED_BYTES;
+    replica.writes.together(bytes, () => {
+      for (const position of positions) {
+        if (isCommit) this.#position(position);
+        this.#add(positionRemoved(head.number, position));
+        this.#release(running, nameOf(position));
+      }
+      this.#add(
+        isCommit ? transactionSet({ ...head, isCommitted: true }) : transactionRemoved(head.number),
+      );
+      ids.set(head.id, next);
+      this.#running.delete(head.id);
+      this.#memory.add(running.scope, -memoryOf(running));
+    });
     if (isCommit) for (const position of positions) this.#overtake(position, position.order);
   }
 

@@ -16,12 +16,10 @@ import type { Replica } from "../../replica/mod.ts";
 import { noSuchPartition, type Topic } from "../../topics/mod.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { COMMAND_RESERVED_BYTES, type LoggedTransactions } from "./logged-transactions.ts";
+import { type LoggedTransactions, RANGE_RESERVED_BYTES } from "./logged-transactions.ts";
 import { ADVANCE_RESERVED_BYTES, type Sequences, type Verdict } from "./sequences.ts";
 import { TimeMarks } from "./time-marks.ts";
 
-/** The space for a batch's producer and for its range in a transaction. */
-const STATE_RESERVED_BYTES = ADVANCE_RESERVED_BYTES + COMMAND_RESERVED_BYTES;
 const NO_BODY = new Uint8Array(0);
 const NO_TOPIC = refuse("topic_not_found");
 const NOT_YET = refuse(
@@ -85,7 +83,8 @@ export class EncodedProducer {
     if (refusal !== undefined) return refusal;
     leads.raise(topic.id, partition, eventMsMax);
     const isIdempotent = batch.producerId >= 0;
-    batcher.open(isIdempotent ? body.length + STATE_RESERVED_BYTES : body.length);
+    const stateBytes = isIdempotent ? ADVANCE_RESERVED_BYTES : 0;
+    batcher.open(body.length + stateBytes + (batch.transaction > 0 ? RANGE_RESERVED_BYTES : 0));
     const request = this.#request;
     request.body = body;
     request.count = count;
@@ -97,6 +96,7 @@ export class EncodedProducer {
     // Offsets that only the leader has can be given out again, so the answer waits for a majority at least.
     const duplicate = isIdempotent ? DUPLICATE.no : DUPLICATE.unchecked;
     concerns.add(concerns.committedAck, waiter, firstOffset, count, partition, duplicate);
+    batcher.close();
     const timeMs = batch.isTimed ? eventMsMax : Math.max(eventMsMax, batch.appendMs);
     this.marks.note(
       topic,

@@ -1,13 +1,11 @@
 // Removes the ranges that hide nothing any more: those of committed transactions, and aborted ones whose records are deleted or
 // packed. A committed transaction goes after its last range.
 
-import { putCommand } from "../../model/command-codec.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import { rangeRemoved, transactionRemoved } from "../../model/transaction-commands.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { COMMAND_RESERVED_BYTES } from "./logged-transactions.ts";
 
 /** Writes the removals on the leader, one step at a time. */
 export class RangeSweeper {
@@ -24,17 +22,15 @@ export class RangeSweeper {
   }
 
   tick(): void {
-    const { batcher, gate, writes } = this.#replica;
+    const { gate, writes } = this.#replica;
     if (gate.refusal !== undefined || this.#step.size > 0) return;
     let left = this.#tuning.rangesSweptMax;
     for (const command of this.#removals()) {
-      batcher.open(COMMAND_RESERVED_BYTES);
-      batcher.addCommand((writer) => putCommand(writer, command));
+      writes.add(command);
       if (--left === 0) break;
     }
     if (left === this.#tuning.rangesSweptMax) return;
     this.#step.set("", true, writes.openIndex);
-    writes.wantSubmit();
   }
 
   *#removals(): Generator<KeyedCommand> {

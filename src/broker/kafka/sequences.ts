@@ -136,7 +136,7 @@ export class Sequences {
 
   /** Forgets some of the producers that are idle or too many. */
   tick(): void {
-    const { batcher, gate, state, writes } = this.#replica;
+    const { gate, state, writes } = this.#replica;
     if (state.producers.size === 0 || gate.refusal !== undefined) return;
     this.#underWay.trim(this.#replica.appliedIndex);
     const idleMs = this.#time.now() - this.#tuning.producerIdleMsMax;
@@ -144,9 +144,7 @@ export class Sequences {
       const isIdle = this.#oldest.timeMs <= idleMs;
       if (!isIdle && !this.#findSurplus()) return;
       if (!isIdle) this.evicted += 1;
-      batcher.open(COMMAND_RESERVED_BYTES);
-      this.#forgetOldest();
-      writes.wantSubmit();
+      writes.together(COMMAND_RESERVED_BYTES, () => this.#forgetOldest());
     }
   }
 

@@ -104,14 +104,14 @@ export class StagedTransactions {
   /** Aborts a transaction, and writes `next` as the state of its id. */
   abort(id: string, next: IdState): void {
     const partitions = [...(this.#open.get(id)?.partitions.values() ?? [])];
-    this.#parts.replica.batcher.open(
-      TransactionalIds.bytesOf(id, next) + partitions.length * ADVANCE_RESERVED_BYTES,
-    );
-    for (const batches of partitions) {
-      const last = batches.at(-1) as StagedBatch;
-      if (this.#topicOf(last) !== undefined) this.#advance(last, 0);
-    }
-    this.#parts.ids.set(id, next);
+    const bytes = TransactionalIds.bytesOf(id, next) + partitions.length * ADVANCE_RESERVED_BYTES;
+    this.#parts.replica.writes.together(bytes, () => {
+      for (const batches of partitions) {
+        const last = batches.at(-1) as StagedBatch;
+        if (this.#topicOf(last) !== undefined) this.#advance(last, 0);
+      }
+      this.#parts.ids.set(id, next);
+    });
     this.release(id, "aborted");
   }
 
@@ -132,19 +132,20 @@ export class StagedTransactions {
     if (!isWhole) return fail("unknownProducerId");
     for (const { topicId, partition, eventMsMax } of all)
       producer.leads.raise(topicId, partition, eventMsMax);
-    replica.batcher.open(staged.entryBytes);
-    const request = { ...emptyRequest(), isEncoded: true };
-    for (const batches of staged.partitions.values()) {
-      let offset = 0;
-      for (const batch of batches) {
-        request.body = batch.body;
-        request.count = batch.count;
-        offset = producer.append(this.#topicOf(batch) as Topic, batch.partition, request);
+    replica.writes.together(staged.entryBytes, () => {
+      const request = { ...emptyRequest(), isEncoded: true };
+      for (const batches of staged.partitions.values()) {
+        let offset = 0;
+        for (const batch of batches) {
+          request.body = batch.body;
+          request.count = batch.count;
+          offset = producer.append(this.#topicOf(batch) as Topic, batch.partition, request);
+        }
+        this.#advance(batches.at(-1) as StagedBatch, offset);
       }
-      this.#advance(batches.at(-1) as StagedBatch, offset);
-    }
-    for (const { write } of plans) write();
-    ids.set(id, next);
+      for (const { write } of plans) write();
+      ids.set(id, next);
+    });
     this.#committing.add(staged.groups);
     const applied = (): void => void this.#committing.delete(staged.groups);
     replica.callbacks.add(replica.writes.openIndex, applied, applied);

@@ -4,9 +4,8 @@
 //
 //   value: for each mark, in the order of offsets: first offset f64 | next offset f64 | highest time f64
 
-import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
-import { KEYED_FIXED_BYTES, KEYED_TABLE, NO_KEY } from "../../model/keyed-commands.ts";
+import { KEYED_TABLE, NO_KEY } from "../../model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { storedBytesOf, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -63,12 +62,11 @@ export class TimeMarks {
 
   /** Stores what a search has read of stretches without a mark, if this node can write. May close the entry being built. */
   learn(topicId: number, partition: number, marks: readonly TimeMark[]): void {
-    const { gate, state, writes } = this.#replica;
+    const { gate, state } = this.#replica;
     const topic = state.byId(topicId);
     if (marks.length === 0 || topic?.mode !== "sealed" || topic.isBeingDeleted) return;
     if ((gate.refusal ?? gate.diskRefusal) !== undefined) return;
     this.#add(topic, partition, marks);
-    writes.wantSubmit();
   }
 
   #applied(topicId: number, partition: number): TimeMark[] {
@@ -127,13 +125,9 @@ export class TimeMarks {
   }
 
   #write(topicId: number, partition: number, marks: readonly TimeMark[]): void {
-    const { batcher } = this.#replica;
     const numbers = marks.flatMap(({ first, next, timeMs }) => [first, next, timeMs]);
     const value = new Uint8Array(Float64Array.from(numbers).buffer);
-    batcher.open(COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + value.length);
-    batcher.addCommand((writer) =>
-      putCommand(writer, { kind: "keyedSet", ...placeOf(topicId, partition), value }),
-    );
+    this.#replica.writes.add({ kind: "keyedSet", ...placeOf(topicId, partition), value });
   }
 }
 

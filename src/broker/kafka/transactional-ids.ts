@@ -2,9 +2,8 @@
 // Forgets ids that are idle, and the oldest ended ones when there are too many.
 
 import { decodeText, encodeText } from "../../lib/bytes.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
+import { encodeCommand, putCommand } from "../../model/command-codec.ts";
 import { FEATURE } from "../../model/features.ts";
-import { KEYED_FIXED_BYTES } from "../../model/keyed-commands.ts";
 import type { Scope } from "../../model/scopes.ts";
 import type { SharedLimit, Shares } from "../../model/shares.ts";
 import {
@@ -62,7 +61,8 @@ export class TransactionalIds {
 
   /** The space that `set` needs in an entry. */
   static bytesOf(id: string, state: IdState): number {
-    return commandBytesOf(id) + encodeIdState(state, true).length;
+    const value = encodeIdState(state, true);
+    return encodeCommand({ kind: "keyedSet", ...placeOfId(id), value }).length;
   }
 
   get #isLogged(): boolean {
@@ -98,13 +98,11 @@ export class TransactionalIds {
     );
     const weight = this.get(id) === undefined ? 1 : 0;
     this.#pending.set(id, { state: decodeIdState(value) }, writes.openIndex, weight);
-    writes.wantSubmit();
   }
 
   /** Like `set`, in any entry. */
   write(id: string, state: IdState): void {
-    this.#replica.batcher.open(TransactionalIds.bytesOf(id, state));
-    this.set(id, state);
+    this.#replica.writes.together(TransactionalIds.bytesOf(id, state), () => this.set(id, state));
   }
 
   /** Forgets some of the ids that are idle or too many. */
@@ -141,14 +139,8 @@ export class TransactionalIds {
   }
 
   #forget(id: string): void {
-    const { batcher, writes } = this.#replica;
-    batcher.open(commandBytesOf(id));
-    batcher.addCommand((writer) => putCommand(writer, { kind: "keyedRemoved", ...placeOfId(id) }));
-    this.#pending.set(id, { state: undefined }, writes.openIndex, -1);
-    this.#forgetting.set("", true, writes.openIndex);
-    writes.wantSubmit();
+    const index = this.#replica.writes.add({ kind: "keyedRemoved", ...placeOfId(id) });
+    this.#pending.set(id, { state: undefined }, index, -1);
+    this.#forgetting.set("", true, index);
   }
 }
-
-const commandBytesOf = (id: string): number =>
-  COMMAND_HEADER_BYTES + KEYED_FIXED_BYTES + encodeText(id).length;

@@ -175,6 +175,7 @@ export class KeyValues {
     }
     const duplicate = firstWrite(idempotencyKey);
     replica.concerns.add(request.ack, waiter, cas, count, 0, duplicate);
+    replica.batcher.close();
     replica.writes.wantSubmit();
     return undefined;
   }
@@ -244,6 +245,7 @@ export class KeyValues {
     const after = { cas: current, isLive: true, deadlineMs, bytes: key.length + value.length };
     this.#pending.set(name, { ...after, counter: counterIn(value) }, replica.writes.openIndex);
     replica.concerns.add(request.ack, waiter, current, 1, 0, DUPLICATE.unchecked);
+    batcher.close();
     replica.writes.wantSubmit();
     return undefined;
   }
@@ -406,6 +408,7 @@ export class KeyValues {
     batcher.addCommand((writer) => putKvDeleted(writer, { namespaceId, key: copy, cas }, true));
     const after = { cas, isLive: false, deadlineMs: 0, bytes: 0 };
     this.#pending.set(pendingName(namespaceId, copy), after, openIndex);
+    batcher.close();
     this.#replica.writes.wantSubmit();
   }
 

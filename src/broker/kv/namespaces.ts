@@ -5,6 +5,7 @@ import type { Namespace } from "../../kv/mod.ts";
 import {
   COMMAND_HEADER_BYTES,
   type ControlCommand,
+  encodeCommand,
   putCommand,
 } from "../../model/command-codec.ts";
 import {
@@ -16,8 +17,7 @@ import type { Pending, Replica } from "../../replica/mod.ts";
 
 /** The id of a namespace is a u32. */
 const ID_MAX = 0xff_ff_ff_ff;
-const FLOOR_BYTES = COMMAND_HEADER_BYTES + 16;
-const REMOVED_BYTES = COMMAND_HEADER_BYTES + 30;
+const FLOOR_BYTES = encodeCommand({ kind: "namespaceFloor", namespaceId: 0, floor: 0 }).length;
 
 /** Upper bound of the bytes that the creation of a namespace takes in a log entry. */
 export const creationBytes = (name: string): number => namedBytes(name) + FLOOR_BYTES;
@@ -103,26 +103,27 @@ export class Namespaces {
   /** Replaces the tombstones of a namespace by their highest `cas`, from which its new keys continue. */
   forgetTombstones({ id, name, tombstoneCasMax }: Namespace): void {
     if (this.idOf(name) !== id || tombstoneCasMax <= this.floorOf(name)) return;
-    this.#replica.batcher.open(FLOOR_BYTES);
-    this.#setFloor(id, name, tombstoneCasMax);
-    this.#replica.writes.wantSubmit();
+    this.#replica.writes.together(FLOOR_BYTES, () => this.#setFloor(id, name, tombstoneCasMax));
   }
 
   /** Removes a namespace that has neither keys nor unapplied changes of keys. Needs `FEATURE.namespaceRemoval`. */
   remove({ id, name, tombstoneCasMax }: Namespace): void {
-    const { batcher, writes } = this.#replica;
-    batcher.open(namedBytes(name) + REMOVED_BYTES);
-    const { floor, idMax } = this.#removals;
-    const sum = {
-      floor: Math.max(floor, tombstoneCasMax, this.floorOf(name)),
-      index: writes.openIndex,
-      idMax: Math.max(idMax, id),
-    };
-    this.#add(namespacesRemoved(sum));
-    this.#add({ kind: "namespaceRemoved", namespaceId: id, name });
-    this.#sum.set("", sum, sum.index);
-    this.#removed.set(name, id, sum.index);
-    writes.wantSubmit();
+    const { writes } = this.#replica;
+    const removal = { kind: "namespaceRemoved", namespaceId: id, name } as const;
+    const sumBytes = encodeCommand(namespacesRemoved(this.#removals)).length;
+    // The sum holds the index of its own entry, which is known only after the reservation.
+    writes.together(sumBytes + encodeCommand(removal).length, () => {
+      const { floor, idMax } = this.#removals;
+      const sum = {
+        floor: Math.max(floor, tombstoneCasMax, this.floorOf(name)),
+        index: writes.openIndex,
+        idMax: Math.max(idMax, id),
+      };
+      this.#add(namespacesRemoved(sum));
+      this.#add(removal);
+      this.#sum.set("", sum, sum.index);
+      this.#removed.set(name, id, sum.index);
+    });
   }
 
   #setFloor(namespaceId: number, name: string, floor: number): void {

@@ -2,7 +2,6 @@
 // same log entry. If the copy cannot be written, the message stays, and the queue's status says why.
 
 import { ColdFailure } from "../../model/cold-reads.ts";
-import { CHUNK_COMMAND_BYTES } from "../../model/command-codec.ts";
 import { editedRecord } from "../../model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../model/produce.ts";
 import type { HeldMessage } from "../../model/queue.ts";
@@ -112,9 +111,8 @@ export class DeadLetters {
       return "changed";
     const { deadLetter } = settings;
     if (record === undefined || deadLetter === "") {
-      replica.batcher.open(GIVEN_UP);
-      this.#changes.settle(queue, message, record === undefined ? SETTLED.lost : SETTLED.dead);
-      replica.writes.wantSubmit();
+      const how = record === undefined ? SETTLED.lost : SETTLED.dead;
+      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, message, how));
       return "done";
     }
     const topic = replica.state.byName(deadLetter);
@@ -126,30 +124,36 @@ export class DeadLetters {
     const refusal =
       settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
     if (refusal !== undefined) return "dead_letter_refused";
-    copyRecord(replica, this.#rules, topic, letter, GIVEN_UP);
-    this.#changes.settle(queue, message, SETTLED.dead);
-    replica.writes.wantSubmit();
+    const write = (): void => this.#changes.settle(queue, message, SETTLED.dead);
+    copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
     return "done";
   }
 }
 
+/** Commands that must share a log entry with another change. `write` adds at most `bytes`. */
+export interface Companion {
+  readonly bytes: number;
+  readonly write: () => void;
+}
+
 /**
- * Adds a copy of a record to the log entry being built.
+ * Writes a copy of a record and its companion into one log entry.
  * @param partition The target partition. By default it is chosen by the record's key, or 0 without a key.
- * @param moreBytes Space to reserve for further commands in the same log entry.
  */
 export function copyRecord(
   replica: Replica,
   rules: RecordRules,
   topic: Topic,
   record: PlainRecord,
-  moreBytes: number,
+  companion: Companion,
   partition = record.key === undefined
     ? 0
     : choosePartition(record.key, topic.partitions, topic.settings.partitioner),
 ): void {
   const request = requestFor(topic.id, partition, record);
   rules.prepare(topic, partition, record.traits);
-  replica.batcher.open(Batcher.dataBytes(request) + CHUNK_COMMAND_BYTES + moreBytes);
-  rules.append(topic, partition, request);
+  replica.writes.together(Batcher.dataBytes(request) + companion.bytes, () => {
+    rules.append(topic, partition, request);
+    companion.write();
+  });
 }

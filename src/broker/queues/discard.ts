@@ -3,7 +3,7 @@
 
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
-import { MESSAGE_HELD_BYTES, SETTLED } from "../../model/queue-codec.ts";
+import { MESSAGE_SETTLED_BYTES, SETTLED } from "../../model/queue-codec.ts";
 import type { RecordCursor } from "../../model/record.ts";
 import type { Replica, Term } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
@@ -192,10 +192,10 @@ export class Discard {
     if (message.leasedUntilMs > replica.writes.entryMs) result.leased += 1;
     else if (result.discarded === run.max) result.more = true;
     else {
-      replica.batcher.open(MESSAGE_HELD_BYTES);
       // Without its tag, a worker whose lease has expired is not told that its acknowledgement counted.
-      changes.settle(queue, { ...job, tag: 0 }, SETTLED.discarded);
-      replica.writes.wantSubmit();
+      replica.writes.together(MESSAGE_SETTLED_BYTES, () =>
+        changes.settle(queue, { ...job, tag: 0 }, SETTLED.discarded),
+      );
       result.discarded += 1;
     }
     return result.more ? again() : undefined;

@@ -323,6 +323,7 @@ export class HandOut {
     for (const message of lost) changes.settle(queue, message, SETTLED.lost);
     for (const [partition, nextOffset] of next)
       changes.advance(queue, partition, nextOffset, topic);
+    replica.batcher.close();
     replica.writes.wantSubmit();
     return messages;
   }

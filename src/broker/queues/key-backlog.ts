@@ -123,19 +123,20 @@ export class Gathering {
   #write(queue: Queue, gatherer: HeldMessage, found: HeldMessage[], isOver: boolean): void {
     const changes = this.#changes;
     const left = gatherer.tag - found.length;
-    this.#replica.batcher.open((found.length + 1) * MESSAGE_HELD_BYTES + QUEUE_ADVANCED_BYTES);
-    changes.hold(queue, { ...gatherer, attempts: 0, tag: 0 }, HELD.again);
-    for (const message of found) {
-      const gathers = !isOver && message === found.at(-1);
-      changes.hold(
-        queue,
-        gathers ? { ...message, attempts: GATHERS, tag: left } : message,
-        HELD.back,
-      );
-    }
-    changes.added(found.length);
-    if (isOver) changes.count(queue, gatherer.partition, "lostCount", left);
-    this.#replica.writes.wantSubmit();
+    const bytes = (found.length + 1) * MESSAGE_HELD_BYTES + QUEUE_ADVANCED_BYTES;
+    this.#replica.writes.together(bytes, () => {
+      changes.hold(queue, { ...gatherer, attempts: 0, tag: 0 }, HELD.again);
+      for (const message of found) {
+        const gathers = !isOver && message === found.at(-1);
+        changes.hold(
+          queue,
+          gathers ? { ...message, attempts: GATHERS, tag: left } : message,
+          HELD.back,
+        );
+      }
+      changes.added(found.length);
+      if (isOver) changes.count(queue, gatherer.partition, "lostCount", left);
+    });
   }
 
   #applied(): Promise<void> {

@@ -41,7 +41,7 @@ export class LostMessages {
   }
 
   tick(): void {
-    const { state, gate, writes } = this.#replica;
+    const { state, gate } = this.#replica;
     if (gate.refusal !== undefined || !this.#changes.mayReturn) return;
     if (!this.#isUpToDate) {
       this.#isUpToDate = true;
@@ -58,19 +58,17 @@ export class LostMessages {
         if (!this.#sweep(queue, topic, partition, looks)) this.#suspects.add(queue);
       looks.left -= 1;
     }
-    writes.wantSubmit();
   }
 
   /** Settles the lost messages of a partition. Returns whether none is left. */
   #sweep(queue: Queue, topic: Topic, partition: number, looks: Looks): boolean {
-    const { batcher, state, time } = this.#replica;
+    const { state, time, writes } = this.#replica;
     const changes = this.#changes;
     const isMarks = queue.group === REDRIVEN_QUEUE;
     const passed = isMarks ? state.groups.get(topic.id, partition, GROUP) + 1 : 0;
     const floor = Math.max(topic.startOffset[partition] ?? 0, passed);
     if (!isMarks && changes.positionOf(queue, partition).nextOffset < floor) {
-      batcher.open(QUEUE_ADVANCED_BYTES);
-      changes.advance(queue, partition, floor, topic);
+      writes.together(QUEUE_ADVANCED_BYTES, () => changes.advance(queue, partition, floor, topic));
     }
     if (floor === 0) return true;
     const offsets = queue.messages.offsetsOf(partition);
@@ -82,8 +80,9 @@ export class LostMessages {
       if (message === undefined || message.leasedUntilMs > time.now()) continue;
       if (message.attempts === GATHERS) this.#gathering.open(queue, message).catch(() => undefined);
       else if (!changes.isBusy(queue, message)) {
-        batcher.open(MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES);
-        changes.settle(queue, message, isMarks ? SETTLED.done : SETTLED.lost);
+        writes.together(MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES, () =>
+          changes.settle(queue, message, isMarks ? SETTLED.done : SETTLED.lost),
+        );
       }
     }
     return oldest >= floor;

@@ -229,8 +229,9 @@ export class Redrive {
         this.#count(run, "skipped");
         continue;
       }
+      const progress = { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
       if (run.request.isDiscarding) {
-        this.#revival.discard(queue, origin, PROGRESS_RESERVED_BYTES);
+        this.#revival.discard(queue, origin, progress);
         this.#count(run, "discarded");
         continue;
       }
@@ -238,7 +239,7 @@ export class Redrive {
       if (this.#refusal(run) !== undefined) break;
       const revived =
         this.#revival.queueOf(origin, run.from) === queue
-          ? this.#revival.revive({ letter, origin, queue, isStored }, PROGRESS_RESERVED_BYTES)
+          ? this.#revival.revive({ letter, origin, queue, isStored }, progress)
           : succeed("skipped" as const);
       if (!revived.ok) return revived.error;
       this.#count(run, revived.value);
@@ -254,13 +255,19 @@ export class Redrive {
     return gate.refusal ?? gate.diskRefusal ?? (isGone ? noSuchTopic(from.name) : undefined);
   }
 
-  /** Counts what became of the run's next letter, and records that no later redrive takes it again. */
+  /** Counts what became of the run's next letter. Unless it is skipped, its progress is in the log already. */
   #count(run: Run, revived: Revived | "discarded"): void {
-    if (revived === "skipped") this.#parts.replica.batcher.open(PROGRESS_RESERVED_BYTES);
+    if (revived === "skipped")
+      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
     run.result[revived === "skipped" ? "skipped" : "redriven"] += 1;
     if (revived === "copied") run.result.copied += 1;
     run.left -= 1;
-    const { changes, groupCommits, replica } = this.#parts;
+    run.offset += 1;
+  }
+
+  /** Records in the log entry being built that no later redrive takes the run's next letter again. */
+  #addProgress(run: Run): void {
+    const { changes, groupCommits } = this.#parts;
     const { from, partition, offset } = run;
     const marks = run.hasGap ? this.#marksOf(run) : undefined;
     if (marks === undefined) groupCommits.add(from.id, partition, GROUP, offset);
@@ -268,18 +275,12 @@ export class Redrive {
       const unused = { attempts: 0, readyMs: 0, leasedUntilMs: 0, tag: 0, keyHash: 0 };
       changes.hold(marks, { partition, offset, ...unused }, HELD.first);
     }
-    replica.writes.wantSubmit();
-    run.offset += 1;
   }
 
   /** Passes a letter that an earlier redrive has marked. Unless there is a gap, the group moves past it, which frees the mark. */
   #passMarked(run: Run): void {
-    const { groupCommits, replica } = this.#parts;
-    if (!run.hasGap) {
-      replica.batcher.open(PROGRESS_RESERVED_BYTES);
-      groupCommits.add(run.from.id, run.partition, GROUP, run.offset);
-      replica.writes.wantSubmit();
-    }
+    if (!run.hasGap)
+      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
     run.offset += 1;
   }
 

@@ -8,7 +8,7 @@ import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../model/queu
 import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordRules } from "../record-rules.ts";
-import { copyRecord, readRecord } from "./dead-letters.ts";
+import { type Companion, copyRecord, readRecord } from "./dead-letters.ts";
 import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { keyHashOf, type ReadRecords } from "./unseen.ts";
@@ -86,11 +86,11 @@ export class Revival {
     return this.#changes.roomFor(queue) > 0;
   }
 
-  /** Adds a letter's job to the log entry being built. @param moreBytes Space to reserve in that entry, unless the letter is skipped. */
-  revive(believed: BelievedLetter, moreBytes: number): Result<Revived, Refusal> {
+  /** Writes a letter's job and `progress` into one log entry. Writes nothing if the letter is skipped. */
+  revive(believed: BelievedLetter, progress: Companion): Result<Revived, Refusal> {
     const { letter, origin, queue } = believed;
     const { partition, offset } = origin;
-    const { batcher, state } = this.#replica;
+    const { state, writes } = this.#replica;
     const changes = this.#changes;
     const topic = state.byId(queue.topicId);
     if (topic === undefined) return succeed("skipped");
@@ -99,26 +99,36 @@ export class Revival {
     if (isStored && this.#isUnsettled(queue, origin, keyHash)) {
       if (queue.group === origin.group) return succeed("skipped");
       // An heir that starts at the earliest record gets the job by itself.
-      batcher.open(moreBytes);
+      writes.together(progress.bytes, progress.write);
       return succeed("held");
     }
-    const bytes = moreBytes + QUEUE_ADVANCED_BYTES;
+    const counted = this.#counted(queue, origin, progress);
     const isHeld = isStored && changes.mayReturn;
     if (isHeld) {
       if (!this.hasRoom(queue)) return fail(QUEUES_FULL);
-      batcher.open(bytes + MESSAGE_HELD_BYTES);
-      const due = { attempts: 0, readyMs: batcher.timestampMs, leasedUntilMs: 0, tag: 0 };
-      changes.hold(queue, { partition, offset, keyHash, ...due }, HELD.back);
-      changes.added(1);
-    } else this.#copy(believed, topic, bytes);
-    this.#uncountDead(queue, origin);
+      writes.together(MESSAGE_HELD_BYTES + counted.bytes, () => {
+        const due = { attempts: 0, readyMs: writes.entryMs, leasedUntilMs: 0, tag: 0 };
+        changes.hold(queue, { partition, offset, keyHash, ...due }, HELD.back);
+        changes.added(1);
+        counted.write();
+      });
+    } else this.#copy(believed, topic, counted);
     return succeed(isHeld ? "held" : "copied");
   }
 
-  /** Takes a letter's job out of its queue's count of dead jobs. @param moreBytes Space to reserve in the same entry. */
-  discard(queue: Queue, origin: Origin, moreBytes: number): void {
-    this.#replica.batcher.open(moreBytes + QUEUE_ADVANCED_BYTES);
-    this.#uncountDead(queue, origin);
+  /** Takes a letter's job out of its queue's count of dead jobs, in one log entry with `progress`. */
+  discard(queue: Queue, origin: Origin, progress: Companion): void {
+    const { bytes, write } = this.#counted(queue, origin, progress);
+    this.#replica.writes.together(bytes, write);
+  }
+
+  /** `progress`, preceded by the queue's new count of dead jobs. */
+  #counted(queue: Queue, origin: Origin, progress: Companion): Companion {
+    const write = (): void => {
+      this.#uncountDead(queue, origin);
+      progress.write();
+    };
+    return { bytes: QUEUE_ADVANCED_BYTES + progress.bytes, write };
   }
 
   #uncountDead(queue: Queue, { partition, group }: Origin): void {
@@ -142,7 +152,7 @@ export class Revival {
     );
   }
 
-  #copy({ letter, origin, queue }: BelievedLetter, topic: Topic, moreBytes: number): void {
+  #copy({ letter, origin, queue }: BelievedLetter, topic: Topic, companion: Companion): void {
     const { key } = letter;
     // The topic may have been created again with fewer partitions.
     const other =
@@ -155,7 +165,7 @@ export class Revival {
       this.#rules,
       topic,
       editedRecord(letter, headers),
-      moreBytes,
+      companion,
       partition,
     );
   }

@@ -64,11 +64,10 @@ export class Settling {
       decided.set(name, outcome);
       return outcome;
     });
-    this.#replica.writes.wantSubmit();
     return this.#giveUp(queue, read, outcomes).then((given) => {
       const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
       return isWritten
-        ? this.#committed(given)
+        ? this.#replica.callbacks.wait(this.#replica.writes.pendingIndex, given)
         : settled(this.#replica, () => Promise.resolve(succeed(given)));
     });
   }
@@ -86,19 +85,20 @@ export class Settling {
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
     const message = this.held(queue, id);
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
-    const { batcher } = this.#replica;
+    const { batcher, writes } = this.#replica;
     const { kind } = settlement;
     const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
     if (kind === "reject" || isExhausted) return "later";
-    batcher.open(MESSAGE_HELD_BYTES);
-    if (kind === "ack") {
-      this.#changes.settle(queue, message, SETTLED.done);
-      return OUTCOMES[kind];
-    }
-    const changed = this.#changed(queue, message, settlement);
-    this.#changes.hold(queue, changed, HELD.again);
-    // The time limit was lowered during the attempt.
-    return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
+    return writes.together(MESSAGE_HELD_BYTES, () => {
+      if (kind === "ack") {
+        this.#changes.settle(queue, message, SETTLED.done);
+        return OUTCOMES[kind];
+      }
+      const changed = this.#changed(queue, message, settlement);
+      this.#changes.hold(queue, changed, HELD.again);
+      // The time limit was lowered during the attempt.
+      return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
+    });
   }
 
   #changed(queue: Queue, message: HeldMessage, settlement: Settlement): HeldMessage {
@@ -165,18 +165,6 @@ export class Settling {
         });
       }),
     );
-  }
-
-  /** Resolves with `answer` once every write that this leader has accepted is committed and applied. */
-  #committed<T>(answer: T): Promise<Result<T, Refusal>> {
-    const { callbacks, writes } = this.#replica;
-    return new Promise((resolve) => {
-      callbacks.add(
-        writes.pendingIndex,
-        () => resolve(succeed(answer)),
-        (refusal) => resolve(fail(refusal)),
-      );
-    });
   }
 }
 

@@ -3,7 +3,6 @@
 // longer the leader, but their offsets are never used again: the next leader begins after the last reserved block.
 
 import { partitionKey } from "../../log/mod.ts";
-import { COMMAND_HEADER_BYTES, putCommand } from "../../model/command-codec.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { DUPLICATE, NO_ENTRY, type ProduceRequest, SYNCED } from "../../model/produce.ts";
 import type { RecordSlice } from "../../model/record.ts";
@@ -12,8 +11,6 @@ import { Batcher, type Replica } from "../../replica/mod.ts";
 import { NO_ROCKET_KEY, type RetentionRule, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { type RocketLimits, type RocketPartition, RocketRing } from "./ring.ts";
-
-const RESERVED_BYTES = COMMAND_HEADER_BYTES + 16;
 
 const TOO_MANY = refuse("overloaded", "Too many requests wait for offsets to be reserved");
 
@@ -191,13 +188,8 @@ export class RocketTopics {
       Math.ceil(wanted / this.#tuning.rocketBlockOffsets) * this.#tuning.rocketBlockOffsets,
     );
     const replica = this.#replica;
-    replica.batcher.open(RESERVED_BYTES);
-    replica.batcher.addCommand((writer) =>
-      putCommand(writer, { kind: "rocketReserved", topicId: topic.id, partition, reservedEnd }),
-    );
-    replica.writes.wantSubmit();
     replica.callbacks.add(
-      replica.writes.openIndex,
+      replica.writes.add({ kind: "rocketReserved", topicId: topic.id, partition, reservedEnd }),
       () => this.#reserved(lane, reservedEnd),
       // Nothing to do on failure: an offset reservation fails only when leadership is lost, and `drop` then answers the waiting produce requests.
       () => undefined,

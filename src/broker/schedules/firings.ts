@@ -73,15 +73,14 @@ export class Firings {
   }
 
   #fire(topic: Topic, stored: StoredSchedule, nowMs: number, workEnd: number): void {
-    const { batcher, gate, writes } = this.#replica;
+    const { gate, writes } = this.#replica;
     const row = decodeRow(stored.row);
     const place = { topic, name: stored.name, before: stored.row };
     const { record } = row;
     if (record === undefined) {
       if (gate.refusal !== undefined) return;
-      batcher.open(entryBytesOf({ ...place, after: undefined }));
-      this.#schedules.add({ ...place, after: undefined });
-      writes.wantSubmit();
+      const removal = { ...place, after: undefined };
+      writes.together(entryBytesOf(removal), () => this.#schedules.add(removal));
       return;
     }
     const name = decodeText(stored.name);
@@ -102,15 +101,16 @@ export class Firings {
     const fits = (count: number): boolean =>
       this.#work < workEnd && gate.sizeRefusal(rowBytes + count * recordBytes) === undefined;
     const { times, next } = this.#step(row, after.value, nowMs, recordBytes, fits);
-    batcher.open(rowBytes + times.length * recordBytes);
-    for (const dueMs of times) {
-      const partition = row.partition >= 0 ? row.partition : nextPartition(topic, record.key);
-      const request = requestFor(topic.id, partition, firingOf(name, record, dueMs));
-      this.#rules.append(topic, partition, request);
-    }
-    this.#schedules.add({ ...place, after: encodeRow(next) });
+    const progress = { ...place, after: encodeRow(next) };
+    writes.together(entryBytesOf(progress) + times.length * recordBytes, () => {
+      for (const dueMs of times) {
+        const partition = row.partition >= 0 ? row.partition : nextPartition(topic, record.key);
+        const request = requestFor(topic.id, partition, firingOf(name, record, dueMs));
+        this.#rules.append(topic, partition, request);
+      }
+      this.#schedules.add(progress);
+    });
     this.counts.fired += times.length;
-    writes.wantSubmit();
   }
 
   /** The due times that a schedule fires in one step, and its row afterwards. @param fits Whether a step may have so many. */

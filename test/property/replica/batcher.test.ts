@@ -116,6 +116,7 @@ test("entries contain all additions in order per partition, with one chunk per p
             const base = next.get(key) ?? 0;
             batcher.open(Batcher.dataBytes(request));
             batcher.addRecords(topicId, partition, base, request);
+            batcher.close();
             next.set(key, base + values.length);
             const list = wanted.get(key) ?? [];
             wanted.set(key, [...list, ...values.map((value) => value.toHex())]);
@@ -124,6 +125,7 @@ test("entries contain all additions in order per partition, with one chunk per p
           case "command":
             batcher.open(64);
             batcher.addCommand((writer) => putCommand(writer, { kind: "topicDeleted", topicId }));
+            batcher.close();
             commands += 1;
             break;
           case "seal":
@@ -207,6 +209,7 @@ test("a request is always one entry, and small requests share entries of up to o
     const request = requestOf([new Uint8Array(bytes)]);
     batcher.open(Batcher.dataBytes(request));
     batcher.addRecords(1, 0, offset, request);
+    batcher.close();
   };
   for (let i = 0; i < 10; i++) add(200_000, i);
   expect(sealed).toEqual([1]);
@@ -234,6 +237,7 @@ test("no write is larger than a new segment, even after a request that fills one
     const request = requestOf([new Uint8Array(bytes)]);
     batcher.open(Batcher.dataBytes(request));
     batcher.addRecords(1, 0, offset++, request);
+    batcher.close();
   }
 
   const sizes: number[] = [];

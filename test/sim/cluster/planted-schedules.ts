@@ -37,6 +37,7 @@ export const SCHEDULE_BUGS = {
         replace(Schedules.prototype, {
           add(write) {
             if (isFiring && write.after !== undefined) {
+              batcher.close();
               batcher.seal();
               batcher.open(entryBytesOf(write));
             }

@@ -12,6 +12,9 @@ grep '^[0-9]' test/releases.txt | while read -r release commit _; do
   git cat-file -e "$commit^{commit}" 2>/dev/null || { echo "The history lacks release $release" >&2; exit 1; }
   mkdir "$folder/$release"
   git archive "$commit" | tar -x -C "$folder/$release"
+  # A build reuses the liburing that it finds, and otherwise downloads and compiles it.
+  mkdir -p "$folder/$release/dist"
+  cp dist/liburing-*.so "$folder/$release/dist" 2>/dev/null || true
   (cd "$folder/$release" && npm run --silent build </dev/null)
   mv "$folder/$release"/dist/ayder-linux-* "$binary"
 done

@@ -1,6 +1,7 @@
 // `npm test`: builds the binary, checks the code, and runs the quick tests, several files in parallel. Prints failures in
 // full, and at the end what skipped tests need. `--all` adds the slow tests, `--rest` runs only those, `--threads` the
-// contract with HTTP threads, and `--java` the programs in Java (`tiers.ts`). Other arguments are options of `bun test`.
+// contract with HTTP threads, and `--java` the programs in Java (`tiers.ts`). `--built` uses the binary that is there.
+// Other arguments are options of `bun test`.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -55,11 +56,11 @@ const given = process.argv.slice(2);
 const TIERS = ["rest", "threads", "java", "all"] as const;
 const tier: Tier = TIERS.find((name) => given.includes(`--${name}`)) ?? "quick";
 if (tier === "threads") process.env["RF_HTTP_THREADS"] ??= "2";
-const options = given.filter((word) => !TIERS.some((name) => word === `--${name}`));
+const options = given.filter((word) => ![...TIERS, "built"].some((name) => word === `--${name}`));
 const startMs = performance.now();
 
 const [isBuilt, ...checks] = await Promise.all([
-  step("build", [process.execPath, "build.ts"]),
+  given.includes("--built") || step("build", [process.execPath, "build.ts"]),
   ...(tier !== "quick" && tier !== "all"
     ? []
     : [

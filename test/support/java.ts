@@ -1,4 +1,5 @@
 // Runs Java programs for tests. Maven resolves their jars once, into `test/artefacts`.
+// As a program, it resolves the jars of the kinds that its arguments name.
 
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -98,3 +99,6 @@ export function startProgram(directory: string, ...command: string[]): JavaProce
     [Symbol.asyncDispose]: () => stop("SIGKILL"),
   };
 }
+
+if (import.meta.main)
+  for (const kind of process.argv.slice(2)) await jarsOf(kind as keyof typeof ARTIFACTS);

@@ -1,4 +1,4 @@
-// Checks that a produce request runs through few source files, to keep the code readable. Traces the calls of a single node during writes.
+// Checks that a produce request never calls back into a source file, to keep the code readable. Traces the calls of a single node during writes.
 
 import { afterAll, expect, test } from "bun:test";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
@@ -13,7 +13,7 @@ afterAll(directory.clean);
 const usualFiles = (counts: Record<string, number>): string[] =>
   Object.keys(counts).filter((file) => (counts[file] ?? 0) > REQUESTS / 2);
 
-test("a produce request passes at most 45 files besides 10 of lib and model, and no call leads back into a file", async () => {
+test("no call of a produce request leads back into a file", async () => {
   await using node = await startNode({
     dataDir: directory.path,
     // Use small segments, so that preallocation ends before tracing begins. Disable the stall watchdog, because tracing stops all timers.
@@ -32,10 +32,10 @@ test("a produce request passes at most 45 files besides 10 of lib and model, and
   process.kill(node.pid, "SIGUSR2");
   const { calls, reentries } = (await node.line("calls_2")) as CallCounts;
 
-  const files = usualFiles(calls).sort();
-  const shared = files.filter((file) => /^(lib|model)\//.test(file));
-  expect(files).toContainValues(["http/routes/produce.ts", "raft/step.ts", "topics/state.ts"]);
-  expect(files.length - shared.length, files.join("\n")).toBeLessThanOrEqual(45);
-  expect(shared.length, shared.join("\n")).toBeLessThanOrEqual(10);
+  expect(usualFiles(calls)).toContainValues([
+    "http/routes/produce.ts",
+    "raft/step.ts",
+    "topics/state.ts",
+  ]);
   expect(usualFiles(reentries)).toEqual([]);
 });

@@ -7,8 +7,10 @@ import type { Prng } from "../../src/lib/prng.ts";
 import type { Result } from "../../src/lib/result.ts";
 import type { Refusal } from "../../src/model/errors.ts";
 import { commitOne } from "../support/sim/commit.ts";
+import { pickByWeight } from "./features.ts";
 import type { Node } from "./node.ts";
 import { refused } from "./outcomes.ts";
+import type { NodeFeature } from "./plan.ts";
 import { isRecordOf, recordsOf } from "./settle.ts";
 import {
   claim,
@@ -63,18 +65,33 @@ export class Clients {
     if (node.inFlight === 0) node.busySinceMs = this.#world.now;
     const alive = [...this.#shadow.topics.values()].filter((topic) => topic.isAlive);
     const topic = alive.length === 0 ? undefined : this.#pick(alive);
-    const isControl = this.#prng.chance(plan.controlShare);
-    const act = this.#prng.below(100);
     if (topic === undefined) this.#create(node);
-    else if (!isControl) this.#produce(node, topic);
-    else if (plan.isWasteful && act % 2 === 0) this.#deleteBefore(node, topic);
-    else if (act < 40) this.#read(node, topic);
-    else if (act < 65) this.#commit(node, topic);
-    else if (act < 75) this.#deleteBefore(node, topic);
-    else if (act < 83) this.#create(node);
-    else if (act < 87 && !topic.isBeingDeleted) this.#delete(node, topic);
-    else if (act >= 96) this.#visit(node, topic);
-    else if (plan.hasRetention && !topic.isBeingDeleted) this.#retain(node, topic);
+    else if (!this.#prng.chance(plan.controlShare)) this.#produce(node, topic);
+    else if (plan.isWasteful && this.#prng.chance(0.5)) this.#deleteBefore(node, topic);
+    else this.#control(node, topic);
+  }
+
+  #control(node: Node, topic: ShadowTopic): void {
+    const requests = {
+      reads: () => this.#read(node, topic),
+      commits: () => this.#commit(node, topic),
+      resets: () => this.#visit(node, topic),
+      trims: () => this.#deleteBefore(node, topic),
+      topics: () =>
+        topic.isBeingDeleted || this.#prng.chance(0.75)
+          ? this.#create(node)
+          : this.#delete(node, topic),
+      retention: () => topic.isBeingDeleted || this.#retain(node, topic),
+    };
+    type Kind = keyof typeof requests;
+    const kinds = Object.keys(requests) as Kind[];
+    requests[pickByWeight<Kind>(this.#prng, this.#world.plan.features, kinds)]();
+  }
+
+  /** Whether a produce request uses a feature, whose weight competes with that of requests without it. */
+  #uses(feature: NodeFeature, weightWithout: number): boolean {
+    const weight = this.#world.plan.features[feature];
+    return this.#prng.below(weight + weightWithout) < weight;
   }
 
   #produce(node: Node, topic: ShadowTopic): void {
@@ -104,13 +121,13 @@ export class Clients {
   #write(node: Node, topic: ShadowTopic): Write {
     const { plan } = this.#world;
     const id = this.#shadow.writes.length + 1;
-    const isBatch = this.#prng.chance(0.3);
+    const isBatch = this.#uses("batches", 10);
     const count = isBatch ? 1 + this.#prng.below(this.#pick([3, 20, 200])) : 1;
     const bytesMax = Math.max(8, Math.floor(plan.valueBytesMax / count));
     const asked = this.#prng.chance(0.7) ? this.#prng.below(topic.partitions.length) : -1;
     const present = topic.partitions[asked]?.records.length ?? 0;
     const key = this.#prng.chance(0.3) ? encodeText(`k${this.#prng.below(20)}`) : undefined;
-    const isKeyed = this.#prng.chance(plan.keyedShare);
+    const isKeyed = this.#uses("idempotency", 4);
     return {
       id,
       contentId: id,
@@ -118,10 +135,10 @@ export class Clients {
       topicId: topic.id,
       asked,
       key,
-      headers: this.#prng.chance(0.1) ? headersOf(id) : undefined,
+      headers: this.#uses("headers", 20) ? headersOf(id) : undefined,
       idempotencyKey: isKeyed ? `key-${id}` : undefined,
       expectedOffset:
-        asked >= 0 && this.#prng.chance(0.15)
+        asked >= 0 && this.#uses("expectations", 20)
           ? Math.max(0, present + this.#pick([0, 0, 0, 1, -1, 5]))
           : -1,
       values: Array.from({ length: count }, (_, index) =>
@@ -211,7 +228,7 @@ export class Clients {
     const shadow = this.#shadow;
     const name = this.#pick(TOPIC_NAMES);
     const partitions = 1 + this.#prng.below(this.#world.plan.partitionsMax);
-    const isLimited = this.#world.plan.hasRetention && this.#prng.chance(0.3);
+    const isLimited = this.#world.plan.features.retention > 0 && this.#prng.chance(0.3);
     const rule: ShadowRule = { ttlMs: 0, maxBytes: isLimited ? 1000 : 0 };
     if (isLimited) shadow.mayRetain = true;
     const control: PendingControl = { kind: "create", name, partitions, rule };

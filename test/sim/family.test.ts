@@ -1,28 +1,22 @@
 // Runs the simulator of clusters that share a bucket: a few seeds, and seeds with a planted bug, which must be found.
 
 import { expect, test } from "bun:test";
-import { FAMILY_BUGS, runFamilySeed } from "./family/world.ts";
+import { COMPRESSION } from "./compression.ts";
+import { FAMILY_BUGS, FAMILY_PLANTED, runFamilySeed } from "./family/world.ts";
+import { passQuickSeeds } from "./quick-seeds.ts";
+import { findBug } from "./search.ts";
 
 const QUICK_SEEDS = 15;
-const SEARCHED_SEEDS = 500;
 
 test("no cluster deletes what the owner of a folder needs", () => {
-  let deletedPacks = 0;
-  for (let seed = 1; seed <= QUICK_SEEDS; seed++) {
-    const { failure, writes } = runFamilySeed(seed);
-    expect({ seed, failure }).toEqual({ seed, failure: undefined });
-    deletedPacks += writes;
-  }
+  const deletedPacks = passQuickSeeds(QUICK_SEEDS, COMPRESSION, runFamilySeed);
   expect(deletedPacks).toBeGreaterThan(QUICK_SEEDS);
 }, 120_000);
 
-test.each([...FAMILY_BUGS])(
-  "the simulator finds the planted bug %s",
+test.each(FAMILY_BUGS)(
+  "the planted bug %s is found by its violation",
   (bug) => {
-    let [seed, failure]: [number, unknown] = [0, undefined];
-    while (failure === undefined && seed < SEARCHED_SEEDS)
-      ({ failure } = runFamilySeed(++seed, { bug }));
-    expect(String(failure)).toMatch(/deletes .* which belongs to/);
+    expect(findBug(bug, FAMILY_PLANTED[bug], runFamilySeed).failure).toBeDefined();
   },
   300_000,
 );

@@ -25,6 +25,7 @@ export class Faults {
   hasFailedSync = false;
   hasRot = false;
   #isRotWanted = false;
+  #isHealed = false;
 
   constructor(world: World, prng: Prng) {
     this.#world = world;
@@ -78,6 +79,17 @@ export class Faults {
     }
   }
 
+  /** Lets the power fail while a compressed file replaces the plain one, which is too short a time for chance alone. */
+  watch({ disk }: Node): void {
+    if (!this.#world.plan.faults.primitive) return;
+    const run = disk.run.bind(disk);
+    disk.run = (job, token) => {
+      run(job, token);
+      if (job.kind === "finish_blocks" && !this.#isHealed && this.#prng.chance(0.15))
+        disk.crashAfterPrimitives(1 + this.#prng.below(10));
+    };
+  }
+
   /** Whether an injected fault explains why a node stopped. */
   explains(error: FatalError): boolean {
     return isDamage(error) ? this.hasRot : this.hasFailedSync && error.reason === "sync_failed";
@@ -91,6 +103,7 @@ export class Faults {
 
   /** Ends all injected faults of the simulation. */
   heal(): void {
+    this.#isHealed = true;
     this.#world.disk.isStalled = false;
     this.#world.disk.crashAfterPrimitives(Number.POSITIVE_INFINITY);
     this.#giveBack();
@@ -123,7 +136,7 @@ export class Faults {
     if (this.hasRot || node?.isSettled !== true) return;
     const names = disk.files
       .list()
-      .filter((name) => /\.(log|archive|delta|base|index)$/.test(name));
+      .filter((name) => /\.(log|archive|delta|base|index|zst)$/.test(name));
     const name = names.sort()[this.#prng.below(names.length)] ?? "";
     const end = name.endsWith(".log") ? this.#coveredEnd(node, name) : disk.files.size(name);
     if (end === undefined || end < 1) return;

@@ -1,38 +1,39 @@
 // Runs the simulator of the listeners: a few seeds, and seeds with a planted bug, which must be found.
 
 import { expect, test } from "bun:test";
-import { LISTENER_BUGS, type ListenerBug } from "./listeners/planted.ts";
+import { DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
+import { CODE } from "../../src/kafka/codes.ts";
+import { LISTENER_FEATURES } from "./listeners/features.ts";
+import { dialectOf } from "./listeners/kafka-requests.ts";
+import type { Listeners } from "./listeners/node.ts";
+import { LISTENER_BUGS, LISTENER_PLANTED } from "./listeners/planted.ts";
 import { runListenerSeed } from "./listeners/run-seed.ts";
+import { ListenerWorld } from "./listeners/world.ts";
+import { passQuickSeeds } from "./quick-seeds.ts";
+import { findBug } from "./search.ts";
 
-const QUICK_SEEDS = 30;
-/** Most seeds in the search for a planted bug. A new route or field changes what every seed draws. */
-const SEARCHED_SEEDS = 1000;
-const SYMPTOMS: Record<ListenerBug, RegExp> = {
-  endless_redrive: /redrive.*(timeout|no answer)|spins|circles/,
-  lease_settled_twice: /must be settled under only one lease/,
-  teams_share_groups: /Team|expect/,
-  teams_share_ids: /Team|expect/,
-};
+const QUICK_SEEDS = 60;
 
-test("every drawn request gets an answer, and leaves nothing behind", () => {
-  let succeeded = 0;
-  for (let seed = 1; seed <= QUICK_SEEDS; seed++) {
-    const { failure, writes } = runListenerSeed(seed);
-    expect({ seed, failure }).toEqual({ seed, failure: undefined });
-    succeeded += writes;
-  }
+test("every drawn request gets an answer, leaves nothing behind, and changes nothing of another team", () => {
+  const succeeded = passQuickSeeds(QUICK_SEEDS, LISTENER_FEATURES, runListenerSeed);
   expect(succeeded).toBeGreaterThan(20 * QUICK_SEEDS);
-}, 120_000);
+}, 240_000);
 
-test("the requests of one team change nothing of another team that uses the same names", () => {
-  for (let seed = 1; seed <= QUICK_SEEDS; seed++) {
-    const { failure } = runListenerSeed(seed, { teams: true });
-    expect({ seed, failure }).toEqual({ seed, failure: undefined });
-  }
-}, 120_000);
-
-test("a node that was removed answers a request of Kafka with the longest timeout (seed 52)", () => {
-  expect(runListenerSeed(52).failure).toBeUndefined();
+test("a node that finds no leader answers a request of Kafka with the longest timeout", () => {
+  const world = new ListenerWorld(1, true, { teams: false });
+  const { clients, trace } = world;
+  world.run((cluster) => {
+    const follower = cluster.nodes.filter(({ replica }) => !replica.isLeading)[0]!;
+    cluster.isolate(follower);
+    clients.send(follower.listeners as Listeners, {
+      dialect: dialectOf(DELETE_TOPICS, 5),
+      body: { names: ["a"], timeoutMs: 2 ** 31 - 1 },
+    });
+    world.jump(61_000);
+  });
+  expect(trace.lines.findLast((line) => line.includes("DeleteTopics"))).toEndWith(
+    `: ${CODE.requestTimedOut}`,
+  );
 });
 
 test("a seed repeats exactly, although the handlers use promises, clocks and timers", () => {
@@ -42,15 +43,9 @@ test("a seed repeats exactly, although the handlers use promises, clocks and tim
 }, 120_000);
 
 test.each(LISTENER_BUGS)(
-  "the simulator finds the planted bug %s",
+  "the planted bug %s is found by its violation",
   (bug) => {
-    const teams = bug.startsWith("teams");
-    let [seed, failure]: [number, unknown] = [0, undefined];
-    while (failure === undefined && seed < SEARCHED_SEEDS)
-      ({ failure } = runListenerSeed(++seed, { bug, teams }));
-    if (process.env["SHOW_BUGS"] === "1") console.log(`${bug}: seed ${seed}: ${failure}`);
-    expect(String(failure)).toMatch(SYMPTOMS[bug]);
-    expect(runListenerSeed(seed, { teams }).failure).toBeUndefined();
+    expect(findBug(bug, LISTENER_PLANTED[bug], runListenerSeed).failure).toBeDefined();
   },
   300_000,
 );

@@ -4,7 +4,30 @@
 import type { Prng } from "../../src/lib/prng.ts";
 import type { LogLimits } from "../../src/log/mod.ts";
 import type { Tuning } from "../../src/replica/tuning.ts";
+import { COMPRESSION, drawCompression } from "./compression.ts";
+import { drawFeatures, type Overrides, type Weights } from "./features.ts";
 import { drawTuning } from "./tuning.ts";
+
+/** The chance of each feature. From `reads` on they are the requests besides produce, which are drawn by their weights. */
+export const NODE_FEATURES = {
+  ...COMPRESSION,
+  idempotency: 0.7,
+  /** Produce requests with an expected offset. */
+  expectations: 0.7,
+  batches: 0.85,
+  headers: 0.7,
+  reads: 1,
+  commits: 0.85,
+  /** Resets and deletions of consumer groups. */
+  resets: 0.7,
+  /** Deletions of the records before an offset. */
+  trims: 0.85,
+  /** Topics are created, grow and are deleted. */
+  topics: 0.8,
+  retention: 0.35,
+} as const;
+
+export type NodeFeature = keyof typeof NODE_FEATURES;
 
 /** The kinds of faults that one single-node simulation may inject. */
 export interface FaultPlan {
@@ -28,6 +51,7 @@ export interface FaultPlan {
 
 /** The parameters of one single-node simulation, all derived from its seed. */
 export interface Plan {
+  readonly features: Weights<NodeFeature>;
   readonly steps: number;
   readonly limits: LogLimits;
   /** The simulated node's tuning thresholds that differ from production. The log's thresholds are in `limits`. */
@@ -48,11 +72,8 @@ export interface Plan {
   readonly inFlightMax: number;
   readonly valueBytesMax: number;
   readonly partitionsMax: number;
-  /** Share of produce requests with an idempotency key. */
-  readonly keyedShare: number;
   /** Share of the simulated clients' requests that are not produce requests. */
   readonly controlShare: number;
-  readonly hasRetention: boolean;
   /** Whether the simulation forces the node to reclaim disk space every second. */
   readonly isHurried: boolean;
   /** Whether the simulated clients delete records all the time. */
@@ -66,7 +87,8 @@ export const KEYS_MAX_HUGE = 1_000_000;
 const KIB = 1024;
 
 /** Draws the random parameters (the plan) of a single-node simulation. */
-export function drawPlan(prng: Prng): Plan {
+export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
+  const features = drawFeatures(prng, NODE_FEATURES, overrides);
   const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
   const reclaim = prng.fork("reclaim");
   const start = prng.fork("start");
@@ -82,10 +104,12 @@ export function drawPlan(prng: Prng): Plan {
     });
   }
   const plan: Plan = {
+    features,
     steps: pick([300, 600, 1200, 2000]),
     tuning,
     limits: {
       ...log,
+      ...drawCompression(prng, features),
       segmentBytes,
       reserveBytes: 2 * segmentBytes,
       slabBytes: pick([16, 32, 48]) * KIB,
@@ -116,11 +140,9 @@ export function drawPlan(prng: Prng): Plan {
     inFlightMax: pick([1, 4, 20, 60]),
     valueBytesMax: pick([64, 500, 4000, 24_000]),
     partitionsMax: pick([1, 2, 4]),
-    keyedShare: pick([0, 0.3, 0.7]),
     controlShare: pick([0.05, 0.2, 0.5]),
-    hasRetention: prng.chance(0.3),
     isHurried: reclaim.chance(0.3),
-    isWasteful: reclaim.chance(0.35),
+    isWasteful: reclaim.chance(0.35) && features.trims > 0,
   };
   if (!plan.isWasteful) return plan;
   // Clients write and delete many records, so that the node reclaims space all the time.

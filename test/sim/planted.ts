@@ -10,22 +10,38 @@ import { SimDirectory } from "../support/sim/directory.ts";
 import type { SimDisk } from "../support/sim/disk.ts";
 import type { SimFile } from "../support/sim/file.ts";
 import type { Node } from "./node.ts";
+import type { NodeFeature } from "./plan.ts";
 import { endOfWholeWrites, mendChecksums } from "./planted-log.ts";
+import type { Findable } from "./search.ts";
 
-/** The names of all bugs that can be planted in a simulated single node, to prove that the simulation finds them. */
-export const BUGS = [
-  "ack_before_sync",
-  "accept_torn_entry",
-  "forget_directory_sync",
-  "reuse_slab_early",
-  "truncation_in_place",
-  "unlink_before_manifest",
-  "archive_not_synced",
-  "archive_forgets_records",
-  "reclaim_above_base",
-] as const;
+/** The bugs that can be planted in a simulated single node. */
+export const PLANTED = {
+  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 3 },
+  accept_torn_entry: {
+    violation:
+      /The slice from \d+ has more in it|The record at \d+ is broken|has write \d+ in part/,
+    hint: 24,
+  },
+  forget_directory_sync: { violation: /Topic \w+ \(\d+\) is gone/, hint: 1 },
+  reuse_slab_early: {
+    violation: /A write must hold whole entries|A sealed entry must have a valid header/,
+    hint: 53,
+  },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 1 },
+  unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
+  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 25 },
+  archive_forgets_records: {
+    violation: /found nothing before \d+|Reading \S+ ends at \d+ of/,
+    hint: 10,
+  },
+  reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
+  write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },
+} satisfies Record<string, Findable<NodeFeature>>;
 
-export type BugName = (typeof BUGS)[number];
+export type BugName = keyof typeof PLANTED;
+
+/** The names of all planted bugs. */
+export const BUGS = Object.keys(PLANTED) as BugName[];
 
 /** The simulated directory that implements a planted bug; undefined if the bug needs none. */
 export function plantedDirectory(
@@ -65,6 +81,7 @@ export function plantedDirectory(
 export function plantBug(bug: BugName | undefined, node: Node): void {
   if (bug === "archive_forgets_records") forgetRecords(node.disk);
   if (bug === "reclaim_above_base") overstateBase(node.disk);
+  if (bug === "write_past_reservation") reserveTooLittle(node);
   if (bug !== "reuse_slab_early") return;
   const { unapplied } = node.replica.writes;
   const add = unapplied.add.bind(unapplied);
@@ -73,6 +90,13 @@ export function plantBug(bug: BugName | undefined, node: Node): void {
     // Planted bug: the node reuses the buffer of a disk write that is still in progress.
     Object.defineProperty(entry.slab, "pins", { get: () => 0, set: () => undefined });
   };
+}
+
+/** Planted bug: the node assumes that no change of a log entry has more than 1 KiB. */
+function reserveTooLittle({ replica }: Node): void {
+  const { batcher } = replica.writes;
+  const open = batcher.open.bind(batcher);
+  batcher.open = (bytes) => open(Math.min(bytes, 1024));
 }
 
 /** Planted bug: when the node reclaims disk space, it fails to copy some live records. */

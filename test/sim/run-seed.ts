@@ -1,6 +1,9 @@
 // Runs one seed of the simulation of a single node.
 
+import { namesOf } from "./features.ts";
+import type { NodeFeature } from "./plan.ts";
 import type { BugName } from "./planted.ts";
+import type { SeedOptions } from "./search.ts";
 import { World } from "./world.ts";
 
 /** Result of the simulation of one seed. */
@@ -19,10 +22,7 @@ export interface SeedResult {
 }
 
 /** Runs one seed of the simulation. Never throws. */
-export function runSeed(
-  seed: number,
-  options: { readonly bug?: BugName | undefined; readonly keepTrace?: boolean } = {},
-): SeedResult {
+export function runSeed(seed: number, options: SeedOptions<BugName, NodeFeature> = {}): SeedResult {
   const world = new World(seed, options);
   let failure: unknown;
   try {
@@ -39,5 +39,6 @@ export function runSeed(
     writes: world.shadow.writes.length,
     starts: world.trace.startNumber,
     lines: world.trace.lines,
+    features: namesOf(world.plan.features),
   };
 }

@@ -7,14 +7,14 @@ import { LOG_TUNING } from "../../src/log/tuning.ts";
 import { RAFT_TUNING } from "../../src/raft/tuning.ts";
 import { REPLICA_TUNING } from "../../src/replica/tuning.ts";
 import { TOPICS_TUNING } from "../../src/topics/tuning.ts";
-import { BUGS } from "./planted.ts";
+import { NODE_FEATURES } from "./plan.ts";
+import { BUGS, PLANTED } from "./planted.ts";
+import { passQuickSeeds } from "./quick-seeds.ts";
 import { runSeed } from "./run-seed.ts";
+import { findBug } from "./search.ts";
 import { CHOICES } from "./tuning.ts";
 
 const QUICK_SEEDS = 80;
-const SEEDS_PER_TEST = 40;
-/** Number of seeds within which a planted bug must be found. */
-const BUG_SEEDS_MAX = 150;
 
 const permanent = (await Bun.file(new URL("./seeds.txt", import.meta.url)).text())
   .split("\n")
@@ -39,10 +39,9 @@ test.each([
 });
 
 describe("simulations", () => {
-  const blocks = Array.from({ length: QUICK_SEEDS / SEEDS_PER_TEST }, (_, i) => i * SEEDS_PER_TEST);
-  test.each(blocks)("violate no invariant in the seeds after %d", (first) => {
-    for (let seed = first + 1; seed <= first + SEEDS_PER_TEST; seed++) live(seed);
-  });
+  test("violate no invariant in the quick seeds, in which all features meet", () => {
+    expect(passQuickSeeds(QUICK_SEEDS, NODE_FEATURES, runSeed)).toBeGreaterThan(20 * QUICK_SEEDS);
+  }, 120_000);
 
   test.each(permanent)("violate no invariant in seed %d: %s", (seed) => live(seed));
 
@@ -57,14 +56,10 @@ describe("simulations", () => {
   });
 });
 
-describe("planted bugs", () => {
-  test.each([...BUGS])("%s is found", (bug) => {
-    let found: ReturnType<typeof runSeed> | undefined;
-    for (let seed = 1; seed <= BUG_SEEDS_MAX && found?.failure === undefined; seed++)
-      found = runSeed(seed, { bug });
-
-    expect(found?.failure).toBeDefined();
-    if (process.env["SHOW_BUGS"] === "1")
-      console.log(`${bug}: found by seed ${found?.seed}: ${found?.failure}`);
-  });
-});
+test.each(BUGS)(
+  "the planted bug %s is found by its violation",
+  (bug) => {
+    expect(findBug(bug, PLANTED[bug], runSeed).failure).toBeDefined();
+  },
+  300_000,
+);

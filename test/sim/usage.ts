@@ -10,8 +10,11 @@ import { Prng } from "../../src/lib/prng.ts";
 import { FloorWalk, partitionKey } from "../../src/log/mod.ts";
 import { ReadBuffers } from "../../src/log/read/read-buffers.ts";
 import { type KeyStep, SimNode, type SimNodeOptions, simDisk } from "../support/sim/node.ts";
+import { COMPRESSION, drawCompression } from "./compression.ts";
+import { drawFeatures, namesOf, type Weights } from "./features.ts";
 import { readQuietTopic, writeQuietTopic } from "./quiet-topics.ts";
 import type { SeedResult } from "./run-seed.ts";
+import type { Findable, SeedOptions } from "./search.ts";
 import { claim } from "./shadow.ts";
 import { Trace } from "./trace.ts";
 import { drawTuning } from "./tuning.ts";
@@ -48,14 +51,18 @@ interface KnownKey {
 }
 
 /** Bugs that can be planted in the simulation of typical use, to prove that it finds them. */
-export const USAGE_BUGS = [
-  "floor_ignored",
-  "pass_ends_early",
-  "deleted_keys_kept",
-  "turn_walks_all",
-  "read_keeps_buffers",
-] as const;
-export type UsageBug = (typeof USAGE_BUGS)[number];
+export const USAGE_PLANTED = {
+  floor_ignored: { violation: /a change that breaks the rules of keys/, hint: 65 },
+  pass_ends_early: { violation: /still has records that expired long ago/, hint: 4 },
+  deleted_keys_kept: { violation: /\d+ deleted keys are in memory/, hint: 10 },
+  turn_walks_all: { violation: /One turn walks \d+ keys/, hint: 1 },
+  read_keeps_buffers: {
+    violation: /(Reads that have ended hold|of a quiet topic holds) \d+ bytes/,
+    hint: 1,
+  },
+} satisfies Record<string, Findable>;
+type UsageBug = keyof typeof USAGE_PLANTED;
+export const USAGE_BUGS = Object.keys(USAGE_PLANTED) as UsageBug[];
 
 /** With the planted bug `pass_ends_early`, retention checks only this many partitions of a topic. */
 const PARTITIONS_REACHED = 10;
@@ -110,7 +117,7 @@ class Usage {
   readonly #partitions: number;
   #walked = { keys: 0, bytes: 0 };
 
-  constructor(seed: number, keepTrace: boolean) {
+  constructor(seed: number, keepTrace: boolean, features: Weights<"zstd">) {
     const prng = new Prng(seed);
     this.trace = new Trace(keepTrace);
     const { tuning, log } = drawTuning(prng.fork("tuning"));
@@ -125,7 +132,9 @@ class Usage {
       tuning,
       limits: {
         ...log,
-        segmentBytes: 1 << 20,
+        ...drawCompression(prng, features),
+        // Only full segments are compressed.
+        segmentBytes: features.zstd > 0 ? 1 << 18 : 1 << 20,
         reserveBytes: 1 << 20,
         slabBytes: 1 << 17,
         tailBytes: 1 << 20,
@@ -181,8 +190,16 @@ class Usage {
     this.#look();
     this.#leave(memoryBytes);
     const quiet = writeQuietTopic(this.node, this.#prng.fork("quiet"));
+    // Time to compress its files.
+    for (let i = 0; i < 50; i++) this.#tick();
     this.#restart();
     readQuietTopic(this.node, quiet);
+  }
+
+  #tick(): void {
+    this.node.clock.pass(100);
+    this.node.replica.tick();
+    this.node.rest();
   }
 
   /** Fills the key-value store with keys that are never deleted. */
@@ -381,11 +398,7 @@ class Usage {
     this.#settle();
     const { kv } = this.node.replica;
     const isForgotten = (): boolean => kv.tombstoneCount === kv.rememberedCount;
-    for (let i = 0; i < 100 || (i < FORGET_TICKS_MAX && !isForgotten()); i++) {
-      this.node.clock.pass(100);
-      this.node.replica.tick();
-      this.node.rest();
-    }
+    for (let i = 0; i < 100 || (i < FORGET_TICKS_MAX && !isForgotten()); i++) this.#tick();
     claim(
       isForgotten(),
       `${kv.tombstoneCount} deleted keys are in memory, and ${kv.rememberedCount} are remembered`,
@@ -402,9 +415,10 @@ class Usage {
 /** Runs one seed of the simulation. Never throws. */
 export function runUsageSeed(
   seed: number,
-  options: { readonly keepTrace?: boolean; readonly bug?: UsageBug | undefined } = {},
+  options: SeedOptions<UsageBug, "zstd"> = {},
 ): SeedResult {
-  const usage = new Usage(seed, options.keepTrace ?? false);
+  const features = drawFeatures(new Prng(seed), COMPRESSION, options.features);
+  const usage = new Usage(seed, options.keepTrace ?? false, features);
   let failure: unknown;
   plant(options.bug);
   try {
@@ -416,5 +430,14 @@ export function runUsageSeed(
     plant(undefined);
   }
   const { trace, acts: writes, starts } = usage;
-  return { seed, failure, hash: trace.hash, steps: trace.step, writes, starts, lines: trace.lines };
+  return {
+    seed,
+    failure,
+    hash: trace.hash,
+    steps: trace.step,
+    writes,
+    starts,
+    lines: trace.lines,
+    features: namesOf(features),
+  };
 }

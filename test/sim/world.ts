@@ -11,8 +11,9 @@ import { Faults, isDamage } from "./faults.ts";
 import { checkIndexes, checkRules, checkState, newWatermarks } from "./invariants.ts";
 import { Node } from "./node.ts";
 import { acknowledged } from "./outcomes.ts";
-import { drawPlan, type Plan } from "./plan.ts";
+import { drawPlan, type NodeFeature, type Plan } from "./plan.ts";
 import { type BugName, plantBug, plantedDirectory } from "./planted.ts";
+import type { SeedOptions } from "./search.ts";
 import { recordsOf, settle } from "./settle.ts";
 import { claim, Shadow, Violation } from "./shadow.ts";
 import { Trace } from "./trace.ts";
@@ -51,13 +52,10 @@ export class World {
   /** Errors of rejected promises. The simulation checks them after each step. */
   readonly #thrown: unknown[] = [];
 
-  constructor(
-    seed: number,
-    options: { readonly keepTrace?: boolean; readonly bug?: BugName | undefined } = {},
-  ) {
+  constructor(seed: number, options: SeedOptions<BugName, NodeFeature> = {}) {
     const prng = new Prng(seed);
     this.bug = options.bug;
-    this.plan = drawPlan(prng.fork("plan"));
+    this.plan = drawPlan(prng.fork("plan"), options.features);
     this.trace = new Trace(options.keepTrace ?? false);
     this.scheduler = prng.fork("scheduler");
     this.#nodePrng = prng.fork("node");
@@ -232,6 +230,7 @@ export class World {
       else throw error;
       return;
     }
+    this.#faults.watch(this.node);
     plantBug(this.bug, this.node);
     this.#marks = newWatermarks();
     this.trace.event("started", `applied ${this.node.replica.appliedIndex}`);

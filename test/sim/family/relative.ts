@@ -10,6 +10,7 @@ import {
 import type { BucketTuning } from "../../../src/bucket/tuning.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import type { LogLimits } from "../../../src/log/mod.ts";
 import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
 import type { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, type TestClock } from "../../support/sim/node.ts";
@@ -23,6 +24,7 @@ export interface Home {
   readonly store: SimBucket;
   readonly settings: BucketSettings;
   readonly tuning: BucketTuning;
+  readonly compression: Partial<LogLimits>;
   /** Puts the judge between a cluster and the bucket. */
   watched(relative: Relative, bucket: Bucket): Bucket;
   fail(error: unknown): void;
@@ -58,7 +60,7 @@ export class Relative {
   #start(disk: SimDisk): void {
     const home = this.#home;
     const { prng, store, settings, tuning } = home;
-    const node = new SimNode(disk, { limits: LIMITS }, home.clock);
+    const node = new SimNode(disk, { limits: { ...LIMITS, ...home.compression } }, home.clock);
     this.node = node;
     this.status = new BucketStatus();
     const isAlive = (): boolean => this.isRunning && this.node === node;

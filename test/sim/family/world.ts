@@ -24,14 +24,23 @@ import { SimDisk } from "../../support/sim/disk.ts";
 import { TestClock } from "../../support/sim/node.ts";
 import { waitFor } from "../../support/sim/requests.ts";
 import { namedKeyOf } from "../cluster/erasure.ts";
+import { COMPRESSION, drawCompression } from "../compression.ts";
+import { drawFeatures, namesOf, type Weights } from "../features.ts";
 import type { SeedResult } from "../run-seed.ts";
+import type { Findable, SeedOptions } from "../search.ts";
 import { claim } from "../shadow.ts";
 import { Trace } from "../trace.ts";
 import { type Home, hexOf, Relative } from "./relative.ts";
 
-/** The planted bugs. `borrowed_taken`: a take-over takes every folder with a named pack. `contest_lost`: no copy learns of another. */
-export const FAMILY_BUGS = ["borrowed_taken", "contest_lost"] as const;
-type FamilyBug = (typeof FAMILY_BUGS)[number];
+/** The planted bugs. */
+export const FAMILY_PLANTED = {
+  /** A take-over takes every folder with a named pack. */
+  borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 3 },
+  /** No copy learns of another. */
+  contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 5 },
+} satisfies Record<string, Findable>;
+type FamilyBug = keyof typeof FAMILY_PLANTED;
+export const FAMILY_BUGS = Object.keys(FAMILY_PLANTED) as FamilyBug[];
 
 const ACTS = 24;
 const RUNNING_MAX = 4;
@@ -48,6 +57,7 @@ class Family implements Home {
   readonly store: SimBucket;
   readonly settings;
   readonly tuning;
+  readonly compression: Home["compression"];
   readonly trace: Trace;
   /** Number of packs that were deleted rightly. */
   deletedPacks = 0;
@@ -60,11 +70,12 @@ class Family implements Home {
   readonly #graces = new Map<Relative, number>();
   #failure: unknown;
 
-  constructor(seed: number, trace: Trace, bug: FamilyBug | undefined) {
+  constructor(seed: number, trace: Trace, bug: FamilyBug | undefined, features: Weights<"zstd">) {
     const prng = new Prng(seed).fork("family");
     this.prng = prng;
     this.trace = trace;
     this.#bug = bug;
+    this.compression = drawCompression(prng, features);
     const faults = { latencyMsMax: 20, failing: this.#pick([0, 0, 0.03]), lateMsMax: 300 };
     this.store = new SimBucket(prng.fork("requests"), this.clock.monotonicMs, faults);
     this.settings = {
@@ -151,8 +162,9 @@ class Family implements Home {
     if (needs(by) && !isReplaced) this.fail(new Error(`${by.name} deletes its own ${key}`));
     const isSign = parseSignKey(key) !== undefined || ["heir", "contest"].includes(kind);
     if (by === owner || isSign || this.clock.monotonic < (this.#graces.get(by) ?? 0)) return;
+    const kin = by.id === owner?.id ? "its original" : "the cluster";
     if (needs(owner) || by.id !== owner?.id)
-      this.fail(new Error(`${by.name} deletes ${key}, which belongs to ${owner?.name}`));
+      this.fail(new Error(`${by.name} deletes ${key}, which belongs to ${kin} ${owner?.name}`));
   }
 
   #add(how: string, files?: SimDirectory): Relative {
@@ -344,10 +356,12 @@ class Family implements Home {
 /** Runs one seed of the simulation. Never throws. `writes` counts the packs that were deleted. */
 export function runFamilySeed(
   seed: number,
-  { bug, keepTrace = false }: { bug?: FamilyBug | undefined; keepTrace?: boolean } = {},
+  options: SeedOptions<FamilyBug, "zstd"> = {},
 ): SeedResult {
+  const { bug, keepTrace = false } = options;
+  const features = drawFeatures(new Prng(seed), COMPRESSION, options.features);
   const trace = new Trace(keepTrace);
-  const family = new Family(seed, trace, bug);
+  const family = new Family(seed, trace, bug, features);
   let failure: unknown;
   try {
     family.run();
@@ -356,5 +370,14 @@ export function runFamilySeed(
     trace.event("failed", String(error));
   }
   const { hash, step: steps, startNumber: starts, lines } = trace;
-  return { seed, failure, hash, steps, starts, lines, writes: family.deletedPacks };
+  return {
+    seed,
+    failure,
+    hash,
+    steps,
+    starts,
+    lines,
+    writes: family.deletedPacks,
+    features: namesOf(features),
+  };
 }

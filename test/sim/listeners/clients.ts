@@ -1,6 +1,7 @@
 // Sends requests to the listeners of simulated nodes, and judges each reply.
 
 import * as v from "valibot";
+import { limits } from "../../../src/config/mod.ts";
 import { CODE } from "../../../src/kafka/codes.ts";
 import type { Connection } from "../../../src/kafka/connection.ts";
 import { InvariantError } from "../../../src/lib/assert.ts";
@@ -56,6 +57,8 @@ export class Clients {
   /** Set once the cluster has been whole for so long that a timeout means that something is stuck. */
   isCalm = false;
   wholeSinceMs = 0;
+  /** The time that all clocks have last skipped. */
+  lastJump = { fromMs: 0, toMs: 0 };
   /** Undefined: `dev`. */
   token: string | undefined;
   readonly #values: Values;
@@ -101,9 +104,17 @@ export class Clients {
     if (!isTrue && open.node.isAlive) this.#loop.fail(new Error(`${open.name} ${what}`));
   }
 
+  /** Whether the last jump of the clocks has passed the end of a long poll, which then had no time to answer before its deadline. */
+  #isJumpedOver(drawn: HttpRequest, sentMs: number): boolean {
+    const [waitMs = 0] = factsOf(drawn).get("waitms") ?? [];
+    const endMs = sentMs + Math.min(Number(waitMs), limits.LONG_POLL_MS_MAX);
+    return endMs >= this.lastJump.fromMs && endMs <= this.lastJump.toMs;
+  }
+
   /** Sends an HTTP request. Resolves with the JSON of its reply, if it has any. */
   call(node: Listeners, drawn: HttpRequest, patienceMs?: number): Promise<unknown> {
     const { method, path, body } = drawn;
+    const sentMs = this.#trace.now;
     const target = targetOf(drawn);
     const open = this.#begin(node, `${method} ${target.slice(0, TEXT_SHOWN)}`, body);
     const bytes = Buffer.from(typeof body === "string" ? body : (JSON.stringify(body) ?? ""));
@@ -132,8 +143,8 @@ export class Clients {
       const text = await textOf(reply, left.signal);
       const json = isJson && text !== undefined ? JSON.parse(text) : undefined;
       this.#claim(reply.status !== 500, open, `gets 500: ${text}`);
-      // One jump of the clocks can pass both the end of a long poll and its deadline.
-      const isStuck = this.isCalm && json?.error === "timeout" && !factsOf(drawn).has("waitms");
+      const isStuck =
+        this.isCalm && json?.error === "timeout" && !this.#isJumpedOver(drawn, sentMs);
       this.#claim(!isStuck, open, "gets nothing but a timeout");
       if (reply.status === 200 && json !== undefined && typeof route.reply !== "string") {
         const [issue] = v.safeParse(route.reply, json).issues ?? [];

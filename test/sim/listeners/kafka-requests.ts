@@ -5,7 +5,9 @@ import type { ALL_APIS } from "../../../src/kafka/protocol.ts";
 import type { Field } from "../../../src/kafka/wire/fields.ts";
 import { Malformed, WireReader } from "../../../src/kafka/wire/reader.ts";
 import { WireWriter } from "../../../src/kafka/wire/writer.ts";
+import { CODEC } from "../../../src/model/record.ts";
 import { encodeBatch } from "../../support/kafka-batch.ts";
+import { packLz4, packSnappy } from "../../support/kafka-codecs.ts";
 import { kindOf, type Values } from "./values.ts";
 
 type Api = (typeof ALL_APIS)[number];
@@ -35,6 +37,11 @@ const BITS: Readonly<Record<string, number>> = {
   "#int32": 32,
   "#int64": 54,
 };
+/** The node gives large batches in gzip and zstd to the runtime's threads, which do not follow a seed. */
+const PACKERS = [
+  [CODEC.lz4, packLz4],
+  [CODEC.snappy, packSnappy],
+] as const;
 const dialects = new Map<string, Dialect>();
 
 /** Draws a request in one of its versions. */
@@ -73,7 +80,8 @@ function leavesOf(shape: unknown, names: readonly string[] = []): [readonly stri
 /** The kinds of a request's fields. */
 export const kindsOfApi = (api: Api): ReadonlySet<string> => dialectOf(api, api.versions[1]).kinds;
 
-const dialectOf = (api: Api, version: number): Dialect =>
+/** One version of a request. */
+export const dialectOf = (api: Api, version: number): Dialect =>
   dialects.getOrInsertComputed(`${api.name} ${version}`, () => newDialect(api, version));
 
 function newDialect(api: Api, version: number): Dialect {
@@ -173,11 +181,14 @@ function batchOf(values: Values): Buffer {
     headers: prng.chance(0.7) ? [] : values.list(() => [values.text("key"), null] as const),
     timeMs: values.isOdd() ? values.integer("time", -1, Number.MAX_SAFE_INTEGER) : Date.now(),
   }));
-  if (!values.knows("producerid")) return encodeBatch(records);
+  const [codec = 0, packer] = values.hasCodecs && prng.chance(0.7) ? values.pick(PACKERS) : [];
+  const pack = (bytes: Buffer): Buffer => packer?.(bytes, prng) ?? bytes;
+  if (!values.knows("producerid")) return encodeBatch(records, { attributes: codec, pack });
   return encodeBatch(records, {
     producerId: values.integer("producerid", -1, Number.MAX_SAFE_INTEGER),
     epoch: values.integer("epoch", -1, 2 ** 15 - 1),
     sequence: prng.chance(0.6) ? 0 : values.integer("sequence", -1, 2 ** 31 - 1),
-    attributes: values.knows("id") ? 0x10 : 0,
+    attributes: codec | (values.knows("id") ? 0x10 : 0),
+    pack,
   });
 }

@@ -21,6 +21,12 @@ const LONG_MS = 900_000;
 /** The tokens of a seed with two teams. Team B has the topics and namespaces that are drawn. */
 export const TEAM_TOKENS = `A@admin=${TOPIC}*,B@admin=a+b+dead+k+x*+n*`;
 
+const cannot =
+  (what: string) =>
+  (cause: unknown): never => {
+    throw new Error(`Team A cannot ${what}`, { cause });
+  };
+
 /** A client on a simulated connection. */
 function connect(node: Listeners): KafkaClient {
   const socket = Object.assign(new EventEmitter(), {
@@ -82,15 +88,18 @@ export async function settleTeam(values: Values, clients: Clients, leader: () =>
   const { generation } = await consume();
 
   let kafka = connect(leader());
-  const seat = await join(values, () => kafka, group);
+  const seat = await join(values, () => kafka, group).catch(cannot("join its group"));
   const sender = seat.self;
   isFine("commit", await commit(kafka, sender, TOPIC, { metadata: Buffer.from("note") }, 9));
-  const producer = await transactor(() => kafka, id, { timeoutMs: LONG_MS, isVersionTwo: true });
+  const producer = await transactor(() => kafka, id, {
+    timeoutMs: LONG_MS,
+    isVersionTwo: true,
+  }).catch(cannot("get its transactional id"));
   isFine("transaction", await producer.open(TOPIC), await producer.send(0, "open", 0, TOPIC));
   isFine("pending position", await producer.move(1, undefined, TOPIC));
 
   const view = async () => ({
-    listed: (await kafka.ask(LIST_GROUPS, {})).groups.toSorted((x, y) =>
+    groups: (await kafka.ask(LIST_GROUPS, {})).groups.toSorted((x, y) =>
       x.group.localeCompare(y.group),
     ),
     group: (await kafka.ask(DESCRIBE_GROUPS, { groups: [group] })).groups,
@@ -106,7 +115,9 @@ export async function settleTeam(values: Values, clients: Clients, leader: () =>
 
   return async (): Promise<void> => {
     kafka = connect(leader());
-    deepStrictEqual(await view(), before, "Team B has changed what team A sees");
+    const after = await view();
+    for (const part of Object.keys(before) as (keyof typeof before)[])
+      deepStrictEqual(after[part], before[part], `Team B has changed team A's ${part}`);
     isFine("last requests", await seat.beat(), await producer.end(true));
     await http("POST", "/broker/commit", {
       body: { ...web, partition: 0, offset: 0, member: "m1", generation },

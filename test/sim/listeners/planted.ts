@@ -8,27 +8,55 @@ import { Transactions } from "../../../src/broker/transactions.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import { Leadership, type Term } from "../../../src/replica/leadership.ts";
 import { QueueTable } from "../../../src/topics/queues.ts";
+import type { Findable } from "../search.ts";
+import { LISTENER_FEATURES, type ListenerFeature } from "./features.ts";
 import { replace } from "./replace.ts";
 
-const BUGS = {
+/** Few seeds show the bugs of queues, so no other feature takes their requests. */
+const QUEUES = {
+  ...Object.fromEntries(Object.keys(LISTENER_FEATURES).map((name) => [name, false])),
+  queues: true,
+  keys: true,
+  records: true,
+};
+
+/** `plant` plants a bug in all nodes, and returns the functions that remove it. */
+export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
-  endless_redrive: plantEndlessRedrive,
+  endless_redrive: {
+    violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
+    hint: 2,
+    features: QUEUES,
+    plant: plantEndlessRedrive,
+  },
   /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
-  lease_settled_twice: plantRepeatedSettlement,
-  /** A group's name means the same group for all teams. Only seeds with teams show this bug and the next. */
-  teams_share_groups: plantSharedGroups,
+  lease_settled_twice: {
+    violation: /must be settled under only one lease/,
+    hint: 118,
+    features: QUEUES,
+    plant: plantRepeatedSettlement,
+  },
+  /** A group's name means the same group for all teams. */
+  teams_share_groups: {
+    violation: /Team A cannot join its group|Team B has changed team A's (group|positions)/,
+    hint: 2,
+    features: { teams: true, groups: true },
+    plant: plantSharedGroups,
+  },
   /** A transactional id belongs to the team that takes it first. */
-  teams_share_ids: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
-} as const;
+  teams_share_ids: {
+    violation: /Team A cannot get its transactional id|Team B has changed team A's transaction/,
+    hint: 2,
+    features: { teams: true, txn: true },
+    plant: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
+  },
+} satisfies Record<string, Findable<ListenerFeature> & { plant(): (() => void)[] }>;
 
 /** The name of a planted bug. */
-export type ListenerBug = keyof typeof BUGS;
+export type ListenerBug = keyof typeof LISTENER_PLANTED;
 
 /** The names of all planted bugs. */
-export const LISTENER_BUGS = Object.keys(BUGS) as ListenerBug[];
-
-/** Plants a bug in all nodes. Returns the functions that remove it. */
-export const plant = (bug: ListenerBug): (() => void)[] => BUGS[bug]();
+export const LISTENER_BUGS = Object.keys(LISTENER_PLANTED) as ListenerBug[];
 
 /** The check is in private code, so a redrive gets a term whose waits drop what the check has found. */
 function plantEndlessRedrive(): (() => void)[] {

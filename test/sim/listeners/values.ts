@@ -64,6 +64,8 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
     "100",
     "9223372036854775807",
   ],
+  cron: ["* * * * * *", "*/5 * * * *", "0 0 29 2 *"],
+  timezone: ["UTC", "Europe/Berlin"],
   sql: ["select * from a"],
   since: ["1s", "2023-11-14T22:13Z"],
   offsets: ["0:0", "0:1,1:0", "00:999999999999999"],
@@ -149,13 +151,16 @@ export class Values {
   readonly prng: Prng;
   /** The kind of field that many requests of the seed have. */
   readonly focus: string;
+  /** Whether Kafka's producers compress batches. */
+  readonly hasCodecs: boolean;
   readonly #oddShare: number;
   readonly #earlier: Facts[] = [];
   #followed: Facts | undefined;
   /** Whether the request keeps to the one that it follows. One stray value among many would get most long requests refused. */
   #isFaithful = false;
 
-  constructor(prng: Prng) {
+  constructor(prng: Prng, hasCodecs: boolean) {
+    this.hasCodecs = hasCodecs;
     this.prng = prng;
     this.focus = this.pick(FOCUSES);
     this.#oddShare = this.pick([0.03, 0.1, 0.25]);

@@ -1,20 +1,30 @@
 // One seed of the listeners' simulation: three nodes get drawn requests while they crash, are cut off and re-sync.
 // Then the faults end, and every request must end, all work must stop, and all nodes must have the same state.
 
-import { isWrite } from "../../../src/http/route.ts";
+import type { Config } from "../../../src/config/mod.ts";
 import { ALL_APIS } from "../../../src/kafka/protocol.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { type SimMember, TICK_MS } from "../../support/sim/member.ts";
 import { waitFor } from "../../support/sim/requests.ts";
+import { drawCompression } from "../compression.ts";
+import { drawFeatures, type Overrides, pickByWeight, type Weights } from "../features.ts";
 import { Trace } from "../trace.ts";
 import { Clients, type Drawn, factsOf } from "./clients.ts";
 import { EventLoop } from "./event-loop.ts";
+import {
+  configFor,
+  featureOfApi,
+  featureOfRoute,
+  LISTENER_FEATURES,
+  type ListenerFeature,
+  signed,
+} from "./features.ts";
 import { drawHttp, type HttpRequest, kindsOfRoute } from "./http-requests.ts";
 import { drawKafka, kindsOfApi } from "./kafka-requests.ts";
-import { configOf, Listeners } from "./node.ts";
-import { settleTeam, TEAM_TOKENS } from "./other-team.ts";
+import { Listeners } from "./node.ts";
+import { settleTeam } from "./other-team.ts";
 import { TOPICS, Values } from "./values.ts";
 
 const REQUESTS = 80;
@@ -24,8 +34,6 @@ const JUMPS_MS = [10_000, 130_000, 1_900_000, 1_900_000];
 /** Most waits and immediate callbacks of all nodes in `IDLE_MS` without requests. */
 const IDLE_WORK_MAX = 20;
 const IDLE_MS = 100;
-const CONFIGS = ["0", "1"].map((isOn) => configOf({ RF_AUTO_CREATE_TOPICS: isOn }));
-const TEAMS = configOf({ RF_BEARER_TOKENS: TEAM_TOKENS, RF_KAFKA_CONSUMER_SESSION_MS: "900000" });
 
 const deletion = (topic: string): HttpRequest => ({
   method: "DELETE",
@@ -36,36 +44,41 @@ const deletion = (topic: string): HttpRequest => ({
 /** The cluster, the clients and the faults of one seed. */
 export class ListenerWorld {
   readonly trace: Trace;
+  readonly features: Weights<ListenerFeature>;
   readonly clients: Clients;
   readonly #prng: Prng;
   readonly #values: Values;
   readonly #cluster: SimCluster;
   readonly #loop = new EventLoop(() => this.#cluster.nowMs);
   readonly #listeners = new Map<SimMember, Listeners>();
-  readonly #config: (typeof CONFIGS)[number];
+  readonly #config: Config;
   /** A seed either changes the membership or wipes disks: both together can lose the only copy of the log. */
   readonly #changesMembers: boolean;
   #lagging: SimMember | undefined;
 
-  /** @param hasTeams Whether the drawn requests are team B's, and must not change what team A has under the same names. */
-  constructor(seed: number, keepTrace: boolean, hasTeams = false) {
+  constructor(seed: number, keepTrace: boolean, overrides?: Overrides<ListenerFeature>) {
     this.#prng = new Prng(seed).fork("listeners");
-    const values = new Values(this.#prng);
+    const features = drawFeatures(this.#prng, LISTENER_FEATURES, overrides);
+    this.features = features;
+    const values = new Values(this.#prng, features.codecs > 0);
     this.#values = values;
     this.trace = new Trace(keepTrace);
     this.clients = new Clients(values, this.#loop, this.trace);
-    this.#config = hasTeams ? TEAMS : values.pick(CONFIGS);
-    if (hasTeams) this.clients.token = "B";
-    this.#changesMembers = !hasTeams && this.#prng.chance(0.1);
+    this.trace.event("features", JSON.stringify(features));
+    this.#config = configFor(features);
+    if (features.teams > 0) this.clients.token = "B";
+    // A team's requests to change the membership are refused.
+    this.#changesMembers = features.membership > 0 && features.teams === 0;
     const options = {
+      limits: drawCompression(this.#prng, features),
       catchUpBytes: values.pick([1, 1, 2 ** 30]),
       latencyMsMax: values.pick([1, 2, 10]),
     };
     this.#cluster = new SimCluster(options, seed);
   }
 
-  /** Runs the seed. Throws what it finds. */
-  run(): void {
+  /** Runs the seed. Throws what it finds. @param scene Takes the place of the drawn requests and faults. */
+  run(scene?: (cluster: SimCluster) => void): void {
     const cluster = this.#cluster;
     const restores = this.#loop.install(this.#prng.fork("runtime"), cluster.node(1).clock.wallMs);
     try {
@@ -77,7 +90,8 @@ export class ListenerWorld {
       this.until(() => this.#leader()?.broker.featureLevel === FEATURE_LEVEL && this.#isInStep());
       waitFor(this, this.#furnish());
       this.#open();
-      if (this.#config === TEAMS) this.#stormBesideTeam();
+      if (scene) scene(cluster);
+      else if (this.features.teams > 0) this.#stormBesideTeam();
       else this.#storm();
       this.#calm();
     } finally {
@@ -102,8 +116,9 @@ export class ListenerWorld {
   }
 
   /** Sets all clocks forward, as if all machines had been paused, and lets the nodes notice. */
-  #jump(elapsedMs: number, noticeMs = IDLE_MS): void {
+  jump(elapsedMs: number, noticeMs = IDLE_MS): void {
     this.trace.event("jump", `${elapsedMs}`);
+    this.clients.lastJump = { fromMs: this.trace.now, toMs: this.trace.now + elapsedMs };
     this.#cluster.network.advance(elapsedMs);
     this.#cluster.nowMs += elapsedMs;
     this.#pass(noticeMs);
@@ -136,7 +151,7 @@ export class ListenerWorld {
     this.#listeners.delete(member);
   }
 
-  /** Gives the cluster its topics with records, and a queue with leases and dead letters, as far as they are missing. */
+  /** Gives the cluster its topics with records, a schedule, and a queue with leases and dead letters, as far as they are missing. */
   async #furnish(): Promise<void> {
     const call = (method: string, path: string, body: unknown, params = {}): Promise<unknown> =>
       this.clients.call(this.#target(1), { method, path, body, params });
@@ -145,13 +160,24 @@ export class ListenerWorld {
       TOPICS.map((name) => call("POST", "/broker/topics", { name, partitions: 2 })),
     );
     const rules = { mode: "queue", dead_letter: "dead", from: "earliest" };
-    await call("PUT", "/broker/groups/:topic/:group", rules, queue);
+    const hasQueues = this.features.queues > 0;
+    if (hasQueues) await call("PUT", "/broker/groups/:topic/:group", rules, queue);
     const produce = [..."aaaaaabb"].map((topic, i) => ({
       topic,
       key: `k${i % 3}`,
       value: { v: i },
     }));
     await call("POST", "/broker/txn", { produce });
+    if (this.features.schedules > 0) {
+      const schedule = { topic: this.#values.pick(TOPICS), name: "a" };
+      await call(
+        "PUT",
+        "/broker/topics/:topic/schedules/:name",
+        { every_ms: 1000, value: 1 },
+        schedule,
+      );
+    }
+    if (!hasQueues) return;
     const leased = await call("POST", "/broker/lease", { ...queue, limit: 2 });
     const { messages = [] } = (leased ?? {}) as { messages?: { lease: string }[] };
     const reject = messages.map(({ lease }) => ({ lease }));
@@ -163,26 +189,36 @@ export class ListenerWorld {
   /** Returns a function that draws the seed's requests. Many have the field of its focus, so that they build on each other. */
   #drawer(): () => Drawn {
     const values = this.#values;
-    const routes = this.#target(1).routes.filter(
-      (route) =>
-        route.tag !== "docs" &&
-        (this.#changesMembers || !isWrite(route) || !route.path.startsWith("/ha/membership")),
-    );
+    const routes = this.#target(1).routes.filter(({ tag }) => tag !== "docs");
     const all = [
-      ...routes.map((one) => ({ kinds: kindsOfRoute(one), draw: () => drawHttp(values, one) })),
-      ...ALL_APIS.map((one) => ({ kinds: kindsOfApi(one), draw: () => drawKafka(values, one) })),
-    ];
+      ...routes.map((one) => ({
+        feature: featureOfRoute(one),
+        kinds: kindsOfRoute(one),
+        draw: () => signed(values, drawHttp(values, one)),
+      })),
+      ...ALL_APIS.map((one) => ({
+        feature: featureOfApi(one.name),
+        kinds: kindsOfApi(one),
+        draw: () => drawKafka(values, one),
+      })),
+    ].filter(({ feature }) => this.features[feature] > 0);
+    const byFeature = Map.groupBy(all, ({ feature }) => feature);
+    const weighted = (): typeof all =>
+      byFeature.get(pickByWeight(this.#prng, this.features, [...byFeature.keys()])) ?? all;
     const focus = this.#changesMembers ? "nodeid" : values.focus;
     const focused = all.filter(({ kinds }) => kinds.has(focus));
     const favourites = Array.from({ length: 6 }, () => values.pick(all));
-    const sources = [all, favourites, focused, ...(this.#changesMembers ? [all] : [focused])];
-    return () => values.pick(values.pick(sources)).draw();
+    const sources = [all, favourites, focused, this.#changesMembers ? all : focused].filter(
+      ({ length }) => length > 0,
+    );
+    return () => values.pick(this.#prng.chance(0.3) ? weighted() : values.pick(sources)).draw();
   }
 
   /** Sends a few of the Kafka requests without whose replies the others of the seed's focus are all refused. */
   #open(focus = this.#values.focus): void {
     const api = ALL_APIS.find(({ name }) => name === OPENERS[focus]);
-    for (let i = 0; api !== undefined && i < 4; i++) {
+    if (api === undefined || this.features[featureOfApi(api.name)] === 0) return;
+    for (let i = 0; i < 4; i++) {
       this.clients.send(this.#target(1), drawKafka(this.#values, api));
       this.#pass(40);
     }
@@ -228,7 +264,7 @@ export class ListenerWorld {
       if (prng.chance(faultShare)) this.#fault();
       if (prng.chance(0.03)) void this.#furnish();
       // Leases and sessions end, and a group that waits for more members begins.
-      if (prng.chance(jumpShare)) this.#jump(values.pick([1000, 3500, 3500, 12_000]), 20);
+      if (prng.chance(jumpShare)) this.jump(values.pick([1000, 3500, 3500, 12_000]), 20);
       // A late copy of an earlier request, or a new one.
       const request = sent > 0 && prng.chance(0.08) ? values.pick(earlier) : draw();
       earlier.push(request);
@@ -313,7 +349,7 @@ export class ListenerWorld {
       // A request may wait behind others on its connection, and begin its own wait only after theirs.
       for (let before = Infinity; clients.open.size > 0 && clients.open.size < before; ) {
         before = clients.open.size;
-        this.#jump(jumpMs);
+        this.jump(jumpMs);
       }
     }
     const [unanswered] = clients.open;
@@ -333,7 +369,7 @@ export class ListenerWorld {
   /** Without requests, no node may hold anything for one, or go on working. */
   #judgeRest(): void {
     // The wait of a client that has left may last until its own deadline.
-    this.#jump(130_000);
+    this.jump(130_000);
     const before = this.#loop.work;
     this.#pass(IDLE_MS);
     const work = this.#loop.work - before;

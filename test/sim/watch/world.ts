@@ -6,7 +6,10 @@ import type { BucketRules } from "../../support/sim/bucket.ts";
 import { BucketCluster } from "../../support/sim/bucket-cluster.ts";
 import type { SimCluster } from "../../support/sim/cluster.ts";
 import { TICK_MS } from "../../support/sim/member.ts";
+import { COMPRESSION, drawCompression } from "../compression.ts";
+import { drawFeatures, namesOf, type Weights } from "../features.ts";
 import type { SeedResult } from "../run-seed.ts";
+import type { SeedOptions } from "../search.ts";
 import { claim } from "../shadow.ts";
 import { Trace } from "../trace.ts";
 import { PLANTS, type WatchBug } from "./planted.ts";
@@ -39,7 +42,7 @@ class Watch {
   readonly #mayOverflow: boolean;
   #hasLostObjects = false;
 
-  constructor(seed: number, trace: Trace) {
+  constructor(seed: number, trace: Trace, features: Weights<"zstd">) {
     this.#prng = new Prng(seed).fork("watch");
     this.#trace = trace;
     this.#mayOverflow = this.#prng.chance(0.3);
@@ -47,6 +50,7 @@ class Watch {
       {
         voters: this.#pick([1, 3, 3]),
         limits: {
+          ...drawCompression(this.#prng, features),
           segmentBytes: 1 << 14,
           slabBytes: 1 << 13,
           tailBytes: 1 << 15,
@@ -245,14 +249,16 @@ class Watch {
 /** Runs one seed of the simulation. Never throws. `writes` counts the restores that were judged. */
 export function runWatchSeed(
   seed: number,
-  { bug, keepTrace = false }: { bug?: WatchBug | undefined; keepTrace?: boolean } = {},
+  options: SeedOptions<WatchBug, "zstd"> = {},
 ): SeedResult {
+  const { bug, keepTrace = false } = options;
+  const features = drawFeatures(new Prng(seed), COMPRESSION, options.features);
   const trace = new Trace(keepTrace);
-  const remove = bug && PLANTS[bug]();
+  const remove = bug && PLANTS[bug].plant();
   let watch: Watch | undefined;
   let failure: unknown;
   try {
-    watch = new Watch(seed, trace);
+    watch = new Watch(seed, trace, features);
     watch.run();
   } catch (error) {
     failure = error;
@@ -260,5 +266,14 @@ export function runWatchSeed(
   }
   remove?.();
   const { hash, step: steps, startNumber: starts, lines } = trace;
-  return { seed, failure, hash, steps, starts, lines, writes: watch?.restores ?? 0 };
+  return {
+    seed,
+    failure,
+    hash,
+    steps,
+    starts,
+    lines,
+    writes: watch?.restores ?? 0,
+    features: namesOf(features),
+  };
 }

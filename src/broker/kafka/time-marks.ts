@@ -60,7 +60,7 @@ export class TimeMarks {
     return divide(this.#applied(topicId, partition), from, to, Math.max(span, 1));
   }
 
-  /** Stores what a search has read of stretches without a mark, if this node can write. May close the entry being built. */
+  /** Stores what a search has read of stretches without a mark, if this node can write. Call it between changes. */
   learn(topicId: number, partition: number, marks: readonly TimeMark[]): void {
     const { gate, state } = this.#replica;
     const topic = state.byId(topicId);
@@ -78,7 +78,7 @@ export class TimeMarks {
     });
   }
 
-  /** Notes a batch that was just added to the log. May close the entry being built. */
+  /** Notes a batch that was just added to the log. Call it between changes. */
   note(topic: Topic, partition: number, batch: TimeMark, bytes: number): void {
     const marking = this.#markingOf(topic, partition);
     if (marking.open?.next === batch.first) {

@@ -57,6 +57,8 @@ export class Clients {
   /** Set once the cluster has been whole for so long that a timeout means that something is stuck. */
   isCalm = false;
   wholeSinceMs = 0;
+  /** When the last request ended. */
+  repliedMs = 0;
   /** The time that all clocks have last skipped. */
   lastJump = { fromMs: 0, toMs: 0 };
   /** Undefined: `dev`. */
@@ -94,6 +96,7 @@ export class Clients {
 
   #end(open: Open, outcome: string, facts?: Facts): void {
     if (!this.open.delete(open)) return;
+    this.repliedMs = this.#trace.now;
     this.#trace.event("reply", `${open.name}: ${outcome}`);
     if (facts === undefined) return;
     this.succeeded += 1;

@@ -17,7 +17,6 @@ const QUEUES = {
   ...Object.fromEntries(Object.keys(LISTENER_FEATURES).map((name) => [name, false])),
   queues: true,
   keys: true,
-  records: true,
 };
 
 /** `plant` plants a bug in all nodes, and returns the functions that remove it. */

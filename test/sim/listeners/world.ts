@@ -58,7 +58,8 @@ export class ListenerWorld {
 
   constructor(seed: number, keepTrace: boolean, overrides?: Overrides<ListenerFeature>) {
     this.#prng = new Prng(seed).fork("listeners");
-    const features = drawFeatures(this.#prng, LISTENER_FEATURES, overrides);
+    // A seed needs some requests to draw.
+    const features = drawFeatures(this.#prng, LISTENER_FEATURES, { ...overrides, records: true });
     this.features = features;
     const values = new Values(this.#prng, features.codecs > 0);
     this.#values = values;
@@ -344,6 +345,8 @@ export class ListenerWorld {
     this.until(() => this.#isInStep());
     clients.wholeSinceMs = trace.now;
     this.#pass(400);
+    // Changes of topics and queues take a round trip each, one after another. A line that still moves is not stuck.
+    this.until(() => trace.now >= clients.repliedMs + IDLE_MS);
     clients.isCalm = !this.#changesMembers;
     for (const jumpMs of JUMPS_MS) {
       // A request may wait behind others on its connection, and begin its own wait only after theirs.

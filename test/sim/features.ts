@@ -28,6 +28,30 @@ export function drawFeatures<Name extends string>(
   return Object.fromEntries(drawn);
 }
 
+/** Turns these features on, and all others off. */
+export const only = <Name extends string>(
+  chances: Chances<Name>,
+  names: readonly NoInfer<Name>[],
+): Overrides<Name> =>
+  Object.fromEntries(
+    namesOf(chances).map((name) => [name, names.includes(name)]),
+  ) as Overrides<Name>;
+
+/** Reads the switches `--NAME` and `--no-NAME`, and `--plain` and `--all` for the features that neither names. */
+export function overridesOf<Name extends string>(
+  chances: Chances<Name>,
+  switches: readonly string[],
+): Overrides<Name> {
+  const choice = (on: string, off: string): boolean | undefined =>
+    switches.includes(on) || (switches.includes(off) ? false : undefined);
+  const rest = choice("--all", "--plain");
+  return Object.fromEntries(
+    namesOf(chances)
+      .map((name) => [name, choice(`--${name}`, `--no-${name}`) ?? rest])
+      .filter(([, isOn]) => isOn !== undefined),
+  ) as Overrides<Name>;
+}
+
 /** The names that have a chance or a weight above 0. */
 export const namesOf = <Name extends string>(weights: Weights<Name>): Name[] =>
   (Object.keys(weights) as Name[]).filter((name) => weights[name] > 0);

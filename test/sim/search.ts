@@ -11,6 +11,8 @@ export interface Findable<Feature extends string = string> {
   readonly hint: number;
   /** The features that the bug needs on or off. */
   readonly features?: Overrides<Feature>;
+  /** Whether a seed has the faults that the bug needs. */
+  readonly canShow?: (seed: number) => boolean;
 }
 
 /** The options of one seed. */
@@ -25,11 +27,12 @@ const SEEDS_MAX = 1000;
 /** Returns the first seed from the hint on that has the bug's violation. Throws if there is none, or if it fails without the bug. */
 export function findBug<Bug extends string, Feature extends string>(
   bug: Bug,
-  { violation, hint, features }: Findable<NoInfer<Feature>>,
+  { violation, hint, features, canShow }: Findable<NoInfer<Feature>>,
   run: (seed: number, options: SeedOptions<Bug, Feature>) => SeedResult,
 ): SeedResult {
   let other: unknown;
   for (let seed = hint; seed < hint + SEEDS_MAX; seed++) {
+    if (canShow?.(seed) === false) continue;
     const result = run(seed, { bug, features });
     if (result.failure === undefined) continue;
     if (process.env["SHOW_BUGS"] === "1") console.log(`${bug}: seed ${seed}: ${result.failure}`);

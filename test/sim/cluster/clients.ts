@@ -9,6 +9,7 @@ import type { ErrorCode, Refusal } from "../../../src/model/errors.ts";
 import type { RecordSlice } from "../../../src/model/record.ts";
 import type { Operation } from "../../support/judge/history.ts";
 import { commitOne } from "../../support/sim/commit.ts";
+import { pickByWeight } from "../features.ts";
 import type { Produced } from "../outcomes.ts";
 import { claim } from "../shadow.ts";
 import { isColdFault, searchByTime } from "./cold-reads.ts";
@@ -76,6 +77,8 @@ export interface Client {
   readonly id: number;
   nextMs: number;
   call: Call | undefined;
+  /** The feature that its request uses. */
+  feature?: string | undefined;
   /** The node that the client considers the leader. */
   target: ClusterNode | undefined;
 }
@@ -117,6 +120,8 @@ export class Clients {
   /** Whether the simulated clients have stopped starting new requests. */
   isClosing = false;
   acknowledged = 0;
+  /** The features of which a request has succeeded. */
+  readonly served = new Set<string>();
   #errand: Errand | undefined;
 
   constructor(world: ClusterWorld, prng: Prng) {
@@ -263,6 +268,7 @@ export class Clients {
   answered(client: Client, call: Call, attempt: number, node: ClusterNode): void {
     if (!this.#isAwaited(client, call, attempt)) return;
     client.target = node;
+    if (client.feature !== undefined) this.served.add(client.feature);
     this.#end(client, { kind: "ok" });
   }
 
@@ -340,7 +346,8 @@ export class Clients {
   // -- Choosing a client's next request; requests for topics and consumer groups
 
   #begin(client: Client): void {
-    const { plan, ledger } = this.#world;
+    const { ledger } = this.#world;
+    client.feature = undefined;
     if (this.isClosing) {
       client.nextMs = NEVER;
       return;
@@ -356,15 +363,34 @@ export class Clients {
     }
     const topic = this.#pick(alive);
     if (this.#world.isHealed) this.#produce(client, topic);
-    else if (this.#world.schedules?.isNext() === true) this.#world.schedules.begin(client);
-    else if (this.#world.hooks?.isNext() === true) this.#world.hooks.begin(client);
-    else if (this.#world.compaction?.isNext() === true) this.#world.compaction.begin(client);
-    else if (this.#world.hoarders.isNext()) this.#world.hoarders.begin(client);
-    else if (this.#rockets.isNext()) this.#rockets.begin(client);
-    else if (this.consumers.isNext()) this.consumers.begin(client, topic);
-    else if (this.queues.isNext()) this.queues.begin(client, topic);
-    else if (this.#world.keyPrng.chance(plan.keyShare)) this.keys.begin(client, topic);
-    else if (this.#prng.chance(plan.controlShare)) this.#control(client, topic, alive.length);
+    else this.#mix(client, topic);
+  }
+
+  /** Starts a request of any feature, by their weights. */
+  #mix(client: Client, topic: LedgerTopic): void {
+    const world = this.#world;
+    const workloads = {
+      records: { begin: () => this.#records(client, topic) },
+      keys: this.keys,
+      queues: this.queues,
+      groups: this.consumers,
+      rockets: this.#rockets,
+      limits: world.hoarders,
+      compaction: world.compaction,
+      schedules: world.schedules,
+      hooks: world.hooks,
+    };
+    const names = Object.keys(workloads) as (keyof typeof workloads)[];
+    const name = pickByWeight(this.#prng, world.plan.features, names);
+    client.feature = name;
+    workloads[name as keyof typeof workloads]?.begin(client, topic);
+  }
+
+  #records(client: Client, topic: LedgerTopic): void {
+    const { plan, ledger } = this.#world;
+    const count = [...ledger.topics.values()].filter(({ isAlive }) => isAlive).length;
+    if (plan.features.retention && this.#prng.chance(0.05)) this.#retain(client, topic);
+    else if (this.#prng.chance(plan.controlShare)) this.#control(client, topic, count);
     else if (this.#prng.chance(plan.readShare)) this.#read(client, topic, this.#prng.chance(0.6));
     else this.#produce(client, topic);
   }
@@ -378,7 +404,6 @@ export class Clients {
     else if (act < 75 && count < plan.topics) this.#create(client);
     else if (act < 80) this.#delete(client, topic);
     else if (act >= 95) this.#visit(client, topic);
-    else if (plan.hasRetention) this.#retain(client, topic);
     // If the randomly chosen action started no request, the simulated client tries again shortly.
     if (client.call === undefined) client.nextMs = this.#world.now + 1 + this.#prng.below(20);
   }
@@ -517,6 +542,7 @@ export class Clients {
   }
 
   #retain(client: Client, topic: LedgerTopic): void {
+    client.feature = "retention";
     const limits = { ttlMs: this.#pick([0, 300, 5000]), maxBytes: this.#pick([0, 500, 20_000]) };
     const request = { topic: topic.name, partition: undefined, ...limits };
     this.ask(client, {

@@ -12,7 +12,7 @@ import type { ClusterWorld } from "./world.ts";
 
 /** Draws the codec of a batch; 0 unless the plan has codecs and the feature level allows them. */
 export const drawCodec = ({ plan, ledger, codecPrng }: ClusterWorld): number =>
-  plan.hasCodecs && ledger.featureLevel >= FEATURE.recordCodecs
+  plan.features.codecs && ledger.featureLevel >= FEATURE.recordCodecs
     ? codecPrng.below(CODEC.zstd + 1)
     : 0;
 

@@ -57,11 +57,6 @@ export class CompactedCalls {
     this.#keys = 3 + prng.below(30);
   }
 
-  /** Decides whether a simulated client's next request uses the compacted topic. */
-  isNext(): boolean {
-    return this.#prng.chance(0.4);
-  }
-
   /** Starts a request that creates the topic or writes to it. Sometimes also checks a node, or asks it for a pass. */
   begin(client: Client): void {
     const { clients, ledger, nodes } = this.#world;

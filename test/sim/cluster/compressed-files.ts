@@ -8,6 +8,7 @@ import { nameOf } from "../../../src/log/live-segment.ts";
 import { readMeta } from "../../../src/log/recovery/identity.ts";
 import { FEATURE } from "../../../src/model/features.ts";
 import type { Replica } from "../../../src/replica/mod.ts";
+import { drawCompression } from "../compression.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
@@ -23,24 +24,11 @@ const DEATHS: Record<string, readonly [chance: number, primitives: number]> = {
 
 /** Turns compression on, with blocks and times in proportion to the small logs. */
 export function withCompressedFiles(plan: ClusterPlan, prng: Prng): ClusterPlan {
-  const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
   return {
     ...plan,
-    voters: 3,
-    valueBytesMax: 2500,
-    faults: { ...plan.faults, rot: plan.faults.rot || prng.chance(0.2) },
-    limits: {
-      ...plan.limits,
-      compresses: true,
-      compressAgeMs: pick([0, 0, 300]),
-      compressLookMs: pick([0, 100]),
-      compressBytesPerSecond: pick([1 << 18, 1 << 30]),
-      compressBlockBytes: pick([700, 4096, 65_536]),
-      compressPieceBytes: pick([8000, 1 << 20]),
-      // The two tables take half of the smallest segments.
-      compressShareMax: pick([0.8, 9, 9, 9, 9]),
-      compressBacklogBytes: pick([0, 1 << 20]),
-    },
+    // Small values seldom fill a segment.
+    valueBytesMax: prng.chance(0.7) ? 2500 : plan.valueBytesMax,
+    limits: { ...plan.limits, ...drawCompression(prng, plan.features) },
   };
 }
 
@@ -67,7 +55,8 @@ export class CompressedFiles {
         claim(isRefused || node.isLossy, `An old version would open the files of ${node.id}`);
       }
       const [chance = 0, primitives = 0] = DEATHS[job.kind] ?? [];
-      if (this.#world.isHealed || !this.#prng.chance(chance)) return;
+      const { isHealed, plan } = this.#world;
+      if (isHealed || !plan.faults.primitive || !this.#prng.chance(chance)) return;
       this.counts.deaths += 1;
       node.disk.crashAfterPrimitives(1 + this.#prng.below(primitives));
     };

@@ -26,22 +26,14 @@ export class ConsumerCalls {
   /** The pages whose commit was acknowledged. */
   readonly committed: Page[] = [];
   readonly steady: SteadyMembers;
-  readonly #world: ClusterWorld;
   readonly #clients: Clients;
   readonly #prng: Prng;
   readonly #read: Page[] = [];
 
   constructor(world: ClusterWorld, clients: Clients, prng: Prng) {
-    this.#world = world;
     this.#clients = clients;
     this.#prng = prng;
     this.steady = new SteadyMembers(world, prng.fork("steady"));
-  }
-
-  /** Decides at random whether a client's next request is a member's. */
-  isNext(): boolean {
-    const { memberShare } = this.#world.plan;
-    return memberShare > 0 && this.#prng.chance(memberShare);
   }
 
   begin(client: Client, topic: LedgerTopic): void {

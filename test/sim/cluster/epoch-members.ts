@@ -97,6 +97,7 @@ export class EpochMembers {
     this.#world.later(node, answer, (result) => {
       if (!this.#stores(broker) || (!result.ok && result.error === "notCoordinator")) return;
       if (result.ok) promise();
+      this.#world.clients.served.add("epochs");
       if (asked !== member.asked || this.#prng.chance(LOSS_CHANCE)) return;
       if (epoch === EPOCH.leave) this.#members[this.#members.indexOf(member)] = this.#fresh();
       else if (result.ok) this.#take(member, result.value);

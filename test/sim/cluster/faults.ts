@@ -221,7 +221,7 @@ export class ClusterFaults {
     const name = this.#pick(names.sort());
     if (name === undefined || this.#prng.chance(0.5) || (name === STATE_FILE && !isVoteKnown)) {
       world.trace.about(node, "copy", `put back: its log ends at ${copy.lastIndex}`);
-      node.putCopyBack(copy.files);
+      node.putCopyBack(copy.files, copy.incarnation);
       return;
     }
     world.trace.about(node, "copy", `put back: ${name} alone; its log ended at ${copy.lastIndex}`);

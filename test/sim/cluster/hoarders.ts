@@ -49,11 +49,6 @@ export class Hoarders {
     this.#survivingShare = [0.02, 0.5, 1][prng.below(3)] as number;
   }
 
-  /** Decides whether a simulated client's next request is a hoarder's. */
-  isNext(): boolean {
-    return this.#prng.chance(this.#world.plan.hoardShare);
-  }
-
   begin(client: Client): void {
     const draw = this.#prng.below(100);
     if (draw < 15) this.send(client, "one key repeatedly", this.#repeated());

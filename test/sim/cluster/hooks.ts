@@ -25,23 +25,14 @@ interface Sent {
   readonly rememberMs: number;
 }
 
-/** Changes a plan so that events meet their limit, wrong clocks and re-syncs, in a short run of three quick nodes. */
+/** Changes a plan so that events meet their limit and wrong clocks. */
 export function withHooks(plan: ClusterPlan, prng: Prng): ClusterPlan {
   const pick = (...values: number[]): number => values[prng.below(values.length)] as number;
   const { faults, tuning } = plan;
   const limits = { hookEventsMax: pick(5, 30, 1000, 1000), hookEventsSweptMax: pick(1, 5, 1000) };
   return {
     ...plan,
-    hasHooks: true,
-    ...{ voters: 3, spares: 0, isFormed: true, eventsMax: 3000 },
-    ...{ tickMs: 50, heartbeatTicks: 2, electionTicks: 6, timeoutMs: 300 },
-    latencyMsMax: Math.min(plan.latencyMsMax, 20),
-    diskMsMax: Math.min(plan.diskMsMax, 12),
-    upgrade: prng.chance(0.2) ? plan.upgrade : undefined,
-    clients: pick(3, 6),
-    thinkMsMax: pick(30, 100, 300),
-    faultMs: pick(200, 400, 800),
-    faults: { ...faults, members: false, clock: prng.chance(0.6), wipe: prng.chance(0.5) },
+    faults: { ...faults, clock: faults.clock || prng.chance(0.3) },
     tuning: { ...tuning, broker: { ...tuning.broker, ...limits } },
   };
 }
@@ -73,16 +64,6 @@ export class HookCalls {
 
   #count(what: string): void {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
-  }
-
-  /** Whether faults may begin. Before there are events, they would only keep senders from storing any. */
-  get isUnderWay(): boolean {
-    return this.ledger.counts.stored > 3 || this.#world.plan.upgrade !== undefined;
-  }
-
-  /** Decides whether a simulated client's next request concerns webhooks. */
-  isNext(): boolean {
-    return this.#prng.chance(0.8);
   }
 
   begin(client: Client): void {

@@ -14,6 +14,8 @@ export class Invariants {
   #newestTerm = 0;
   /** The index at which the stable ends of each replica were last checked. */
   readonly #checked = new WeakMap<object, number>();
+  /** The term in which each replica began. Its vote in that term may be older than a loss. */
+  readonly #firstTerms = new WeakMap<object, number>();
 
   constructor(world: ClusterWorld) {
     this.#world = world;
@@ -25,6 +27,7 @@ export class Invariants {
     const { replica } = node;
     if (replica === undefined) return;
     const { appliedIndex } = replica;
+    this.#firstTerms.set(replica, replica.raft.term);
     claim(
       appliedIndex <= ledger.lastIndex,
       `${node.id} starts at ${appliedIndex} of ${ledger.lastIndex}`,
@@ -246,6 +249,13 @@ export class Invariants {
     if (replica === undefined || node.hasRot) return;
     const { nodeId, incarnation } = replica.self;
     const member = replica.membership.members.find((known) => known.nodeId === nodeId);
+    const isStranger = member !== undefined && member.incarnation !== incarnation;
+    claim(
+      !isStranger ||
+        replica.raft.vote === "" ||
+        replica.raft.term === this.#firstTerms.get(replica),
+      `${node.id} votes with a directory that the cluster has not accepted`,
+    );
     if (member?.incarnation !== incarnation || replica.raft.isFenced) return;
     if (replica.log.syncedIndex < ledger.lastIndex || replica.appliedIndex < ledger.lastIndex)
       return;
@@ -276,7 +286,7 @@ export class Invariants {
       const { replica, isUp, isPaused } = node;
       if (replica === undefined) return `${node.id} ${isUp ? "forming" : "down"}`;
       const { raft, log, appliedIndex, isReady, isLeading, healing } = replica;
-      const part = `${raft.role}${isLeading ? "!" : ""}${raft.isFenced ? " fenced" : ""}${isReady ? " ready" : ""}${isPaused ? " paused" : ""}`;
+      const part = `${raft.role}${isLeading ? "!" : ""}${raft.isFenced ? " fenced" : ""}${isReady ? " ready" : ""}${isPaused ? " paused" : ""}${replica.self.incarnation === node.oldIncarnation ? " on an old copy" : ""}`;
       return `${node.id} ${part} term ${raft.term} last ${raft.lastIndex} synced ${log.syncedIndex} committed ${raft.commitIndex} applied ${appliedIndex}${log.isFull ? " full" : ""}${healing.repairs.size > 0 ? ` repairs ${healing.repairs.size}` : ""}`;
     });
     return `agreed ${ledger.lastIndex}; ${each.join("; ")}`;

@@ -123,6 +123,8 @@ export class ClusterNode {
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #diskPrng: Prng;
+  /** The id of the old copy of its directory that the node was last given. */
+  oldIncarnation: string | undefined;
 
   constructor(world: ClusterWorld, index: number, prngs: { node: Prng; disk: Prng }) {
     this.#world = world;
@@ -404,8 +406,9 @@ export class ClusterNode {
   }
 
   /** Replaces the node's data directory with an older copy. The node's process must not be running. */
-  putCopyBack(files: SimDirectory): void {
+  putCopyBack(files: SimDirectory, incarnation: string): void {
     this.wipe();
+    this.oldIncarnation = incarnation;
     this.disk = this.#newDisk(files);
   }
 

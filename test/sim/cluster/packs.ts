@@ -21,11 +21,8 @@ export function withHistory(plan: ClusterPlan, prng: Prng): ClusterPlan {
     clients: Math.max(plan.clients, 8),
     thinkMsMax: Math.min(plan.thinkMsMax, 30),
     valueBytesMax: 2500,
-    keyShare: Math.min(plan.keyShare, 0.2),
     controlShare: Math.min(plan.controlShare, 0.1),
-    hasRetention: prng.chance(0.5),
     isWasteful: false,
-    upgrade: undefined,
     limits: {
       ...plan.limits,
       segmentBytes,

@@ -3,12 +3,13 @@
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
 import type { NodeTuning } from "../../../src/node/mod.ts";
 import type { ClusterOptions } from "../../../src/replica/options.ts";
 import { BROKER_LIMITS } from "../../support/sim/limits.ts";
 import { LINK } from "../../support/sim/network.ts";
+import type { Weights } from "../features.ts";
 import { drawTuning } from "../tuning.ts";
+import type { ClusterFeature } from "./features.ts";
 
 /** The kinds of faults that one cluster simulation may inject. */
 export interface ClusterFaultPlan {
@@ -58,6 +59,10 @@ export interface RecoveryPlan {
 
 /** The parameters of one cluster simulation, all derived from its seed. */
 export interface ClusterPlan {
+  /** The weights of the features, and of the plain requests for records that every seed has. */
+  readonly features: Weights<ClusterFeature | "records">;
+  /** Faults begin after this share of the run, so that there is something to break. */
+  readonly calmShare: number;
   /** Number of Raft voters at the start of the simulation. */
   readonly voters: number;
   /** Number of spare nodes, which are not members of the cluster at the start of the simulation. */
@@ -104,38 +109,20 @@ export interface ClusterPlan {
   readonly readShare: number;
   /** Share of the simulated clients' requests that are neither produce requests nor reads. */
   readonly controlShare: number;
-  readonly hasRetention: boolean;
   /** Whether the simulation forces the nodes to reclaim disk space every second. */
   readonly isHurried: boolean;
   /** Whether the simulated clients delete records all the time. */
   readonly isWasteful: boolean;
-  /** Share of the simulated clients' requests that use the key-value store or transactions. */
-  readonly keyShare: number;
-  /** Share of the simulated clients' requests that use work queues. */
-  readonly queueShare: number;
-  /** Share of requests that members of a consumer group make. */
-  readonly memberShare: number;
   /** Share of the produce requests whose records have a key. */
   readonly recordKeyShare: number;
   /** The nodes start with a version that has the feature level `from`, and a restart may give them that with `to`. */
   readonly upgrade: { readonly from: number; readonly to: number } | undefined;
   /** Whether the nodes that still have the old version are upgraded after the faults. */
   readonly finishesUpgrade: boolean;
-  readonly hasBucket: boolean;
-  readonly hasTransactions: boolean;
-  /** Whether a group uses Kafka's consumer protocol. */
-  readonly hasEpochMembers: boolean;
-  /** Whether work queues get time limits, rates, pauses and discards. */
-  readonly hasSteering: boolean;
-  readonly hasSchedules: boolean;
-  readonly hasHooks?: boolean;
-  /** Whether the records of Kafka's producers and of the compacted topic may name a codec. */
-  readonly hasCodecs?: boolean;
-  readonly hasCompaction: boolean;
+  /** Whether all nodes are upgraded during the faults. */
+  readonly rollsEarly: boolean;
   /** Whether the compacted topic also has the policies `compact,delete` and `delete` at times. */
   readonly changesPolicy: boolean;
-  /** Share of the simulated clients' requests that fill the key-value store. */
-  readonly hoardShare: number;
   readonly brokerLimits: typeof BROKER_LIMITS;
   readonly linkBytesPerSecond: number;
   /** The transport's limit on unsent bytes, and so on the size of a control message. */
@@ -147,35 +134,25 @@ const TTL_MS_HUGE = 8e15;
 const KEYS_MAX_HUGE = 1_000_000;
 const KIB = 1024;
 
-/**
- * Draws the random parameters of a cluster simulation. Clients use work queues unless `hasQueues` is false. Seeds that
- * were recorded before work queues existed reproduce their failures only without queues.
- */
-export function drawClusterPlan(prng: Prng, hasQueues = true, jobsShare = 0.2): ClusterPlan {
-  const plan = drawAnyPlan(prng, hasQueues);
+/** Draws the parameters of a cluster simulation that no feature changes yet. */
+export function drawClusterPlan(prng: Prng, features: ClusterPlan["features"]): ClusterPlan {
+  const plan = drawAnyPlan(prng, features);
   const jobs = prng.fork("jobs");
-  if (!hasQueues || !jobs.chance(jobsShare)) return plan;
-  // A job needs a dozen requests from its produce to its second lease, so some worlds do little else, and have fewer faults.
+  if (!jobs.chance(0.3)) return plan;
+  // A job needs a dozen requests from its produce to its second lease, so some worlds have quick nodes and fewer faults.
   const broker = { ...plan.tuning.broker, queueChainMax: 1 + jobs.below(2) };
   return {
     ...plan,
-    ...{ voters: 3, topics: 1, clients: 6, thinkMsMax: 5, latencyMsMax: 1, diskMsMax: 0.5 },
-    ...{ faultMs: 1000, eventsMax: 12_000, durationMs: 8000, upgrade: undefined },
-    ...{
-      queueShare: 0.7,
-      keyShare: 0,
-      controlShare: 0.25,
-      hasRetention: true,
-      recordKeyShare: 0.7,
-    },
+    ...{ voters: 3, topics: 1, clients: 6, thinkMsMax: jobs.chance(0.5) ? 5 : 60 },
+    ...{ latencyMsMax: 1, diskMsMax: 0.5, faultMs: 1000, eventsMax: 12_000, durationMs: 8000 },
+    ...{ controlShare: 0.25, recordKeyShare: 0.7 },
     tuning: { ...plan.tuning, broker },
   };
 }
 
-function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
+function drawAnyPlan(prng: Prng, features: ClusterPlan["features"]): ClusterPlan {
   const reclaim = prng.fork("reclaim");
   const start = prng.fork("start");
-  const upgrade = prng.fork("upgrade");
   const losses = prng.fork("losses");
   const hasCopies = prng.fork("copies").chance(0.25);
   const { tuning: drawn, log } = drawTuning(prng.fork("tuning"));
@@ -198,6 +175,8 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
   if (prng.chance(0.15))
     settings.push({ idempotencyTtlMs: pick([TTL_MS_HUGE, 800]), idempotencyKeysMax: 12 });
   return {
+    features,
+    calmShare: prng.fork("calm").chance(0.5) ? 0.3 : 0,
     voters: pick([3, 3, 3, 3, 5, 5, 7]),
     spares: hasMembers ? 1 + prng.below(2) : 0,
     votersMin: pick([3, 2, 2, 1]),
@@ -257,24 +236,14 @@ function drawAnyPlan(prng: Prng, hasQueues: boolean): ClusterPlan {
     keyedShare: pick([0, 0.4, 0.8]),
     readShare: pick([0.1, 0.3, 0.5]),
     controlShare: pick([0.03, 0.1, 0.25]),
-    hasRetention: prng.chance(0.25),
     isHurried: reclaim.chance(0.4),
     isWasteful: reclaim.chance(0.5),
-    keyShare: pick([0, 0.2, 0.5]),
-    memberShare: hasQueues && prng.fork("consumers").chance(0.15) ? 0.6 : 0,
-    queueShare: hasQueues ? (prng.fork("queues").chance(0.35) ? 0.3 : 0.05) : 0,
     recordKeyShare: 0.2,
-    upgrade: upgrade.chance(0.3) ? { from: 0, to: FEATURE_LEVEL } : undefined,
     // `circumstances.ts` draws the rest.
+    upgrade: undefined,
     finishesUpgrade: false,
-    hasBucket: false,
-    hasTransactions: false,
-    hasEpochMembers: false,
-    hasSteering: false,
-    hasSchedules: false,
-    hasCompaction: false,
+    rollsEarly: false,
     changesPolicy: false,
-    hoardShare: 0,
     brokerLimits: BROKER_LIMITS,
     linkBytesPerSecond: LINK.bytesPerSecond,
     unsentBytesMax: LINK.unsentBytesMax,

@@ -3,17 +3,14 @@
 import { COMPRESS_FILE } from "../../../src/log/compression/compress-jobs.ts";
 import { PlainFiles } from "../../../src/log/mod.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
-import type { ClusterPlan } from "./plan.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { syncFile } = SimDirectory.prototype;
-const canShow = ({ limits }: ClusterPlan): boolean => limits.compresses === true;
 
 /** The bugs by name. */
 export const COMPRESSION_BUGS = {
   /** A compressed file replaces the plain one before it is durable. */
   compressed_not_synced: {
-    canShow,
     plant: () => [
       replace(SimDirectory.prototype, {
         syncFile(file, name) {
@@ -24,7 +21,6 @@ export const COMPRESSION_BUGS = {
   },
   /** The scrub reads only the records, and misses damage in one copy of the table. */
   compressed_table_unchecked: {
-    canShow,
     plant: () => [replace(PlainFiles.prototype, { verifyRest: () => undefined })],
   },
 } satisfies Record<string, Stall>;

@@ -2,18 +2,15 @@
 
 import { Pending } from "../../../src/replica/pending.ts";
 import { HookEvents } from "../../../src/topics/hook-events.ts";
-import type { ClusterPlan } from "./plan.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { set } = Pending.prototype;
 const { expired } = HookEvents.prototype;
-const canShow = ({ hasHooks }: ClusterPlan): boolean => hasHooks === true;
 
 /** The bugs by name. */
 export const HOOK_BUGS = {
   /** The leader does not know an event until its entry is applied. */
   hook_pending_ignored: {
-    canShow,
     plant: () => [
       replace(Pending.prototype, {
         set(key, ...rest) {
@@ -24,7 +21,6 @@ export const HOOK_BUGS = {
   },
   /** Events are forgotten a second before their period ends. */
   hook_forgotten_early: {
-    canShow,
     plant: () => [
       replace(HookEvents.prototype, {
         expired(nowMs, rowsMax) {

@@ -14,7 +14,6 @@ const { at } = UnseenRecords.prototype;
 export const READER_BUGS = {
   /** A statement takes the records that its read passes in other partitions as they are in the file. */
   passed_records_unhidden: {
-    canShow: ({ hasTransactions, partitionsMax }) => hasTransactions && partitionsMax > 1,
     plant: () => {
       const { read: readFiles } = SegmentReader.prototype;
       let passed: RecordRead["passed"];
@@ -40,7 +39,6 @@ export const READER_BUGS = {
   },
   /** A work queue assumes that every offset has a record. */
   queue_leases_holes: {
-    canShow: ({ hasTransactions, queueShare }) => hasTransactions && queueShare > 0,
     plant: () => [
       replace(UnseenRecords.prototype, {
         at(...place) {
@@ -52,12 +50,10 @@ export const READER_BUGS = {
   },
   /** Compaction by key lets an aborted record replace a committed one. */
   aborted_record_replaces: {
-    canShow: ({ hasTransactions, hasCompaction }) => hasTransactions && hasCompaction,
     plant: () => [replace(AbortedRuns.prototype, { has: () => false })],
   },
   /** A read gets nothing if only aborted records are left, so a consumer never reaches the end. */
   aborted_end_not_passed: {
-    canShow: ({ hasTransactions }) => hasTransactions,
     plant: () => [
       replace(RecordReads.prototype, {
         read(request) {
@@ -71,7 +67,6 @@ export const READER_BUGS = {
   },
   /** An export knows nothing of transactions. */
   aborted_records_exported: {
-    canShow: ({ hasTransactions }) => hasTransactions,
     plant: () => [replace(TransactionTally.prototype, { uncommitted: () => undefined })],
   },
 } satisfies Record<string, Stall>;

@@ -4,19 +4,16 @@ import { Firings } from "../../../src/broker/schedules/firings.ts";
 import { entryBytesOf, Schedules } from "../../../src/broker/schedules/schedules.ts";
 import { Batcher } from "../../../src/replica/mod.ts";
 import { ScheduleTable } from "../../../src/topics/schedules.ts";
-import type { ClusterPlan } from "./plan.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { open } = Batcher.prototype;
 const { tick } = Firings.prototype;
 const { add } = Schedules.prototype;
-const canShow = ({ hasSchedules }: ClusterPlan): boolean => hasSchedules;
 
 /** The bugs by name. */
 export const SCHEDULE_BUGS = {
   /** The progress of a firing is in the entry after that of its record. */
   schedule_progress_apart: {
-    canShow,
     plant: () => {
       let isFiring = false;
       let batcher: Batcher;
@@ -49,12 +46,10 @@ export const SCHEDULE_BUGS = {
   },
   /** A schedule fires although an unapplied entry fires, replaces or cancels it. */
   schedule_pending_ignored: {
-    canShow,
     plant: () => [replace(Schedules.prototype, { isChanging: () => false })],
   },
   /** Schedules outlive their topic. */
   schedule_survives_topic: {
-    canShow,
     plant: () => [replace(ScheduleTable.prototype, { forgetTopic: () => undefined })],
   },
 } satisfies Record<string, Stall>;

@@ -31,16 +31,13 @@ import { replace, type Stall } from "./replace.ts";
 export const STALLS = {
   /** A new leader does not take over the groups of one protocol. */
   kafka_members_forgotten: {
-    canShow: ({ memberShare }) => memberShare > 0,
     plant: () => [replace(KafkaCoordinator.prototype, { restore: () => undefined })],
   },
   http_members_forgotten: {
-    canShow: ({ memberShare }) => memberShare > 0,
     plant: () => [replace(Coordinator.prototype, { restore: () => undefined })],
   },
   /** A new leader rebalances the groups of the consumer protocol. */
   epoch_raised_by_leader: {
-    canShow: ({ hasEpochMembers }) => hasEpochMembers,
     plant: () => {
       const { restore } = ConsumerGroup.prototype;
       return [
@@ -54,7 +51,6 @@ export const STALLS = {
   },
   /** A partition goes to its next owner before the last one has given it up. */
   epoch_without_revocation: {
-    canShow: ({ hasEpochMembers }) => hasEpochMembers,
     plant: () => {
       const { reconcile } = ConsumerRoster.prototype;
       return [
@@ -68,19 +64,16 @@ export const STALLS = {
   },
   /** Members get their answers before their group is committed. */
   assignment_before_commit: {
-    canShow: ({ memberShare }) => memberShare > 0,
     plant: () => [
       replace(GroupStore.prototype, { stored: () => Promise.resolve(succeed(undefined)) }),
     ],
   },
   /** A key behind any full block of a sorted list gets a block of its own. */
   block_per_key: {
-    canShow: ({ hoardShare, tuning }) => hoardShare > 0 && !tuning.kv?.blockAddressesMax,
     plant: plantSparseBlocks,
   },
   /** Compaction and reclaiming remove entries that a follower or a transfer still needs. */
   members_hold_nothing: {
-    canShow: ({ recovery, hasCompaction }) => recovery !== undefined && hasCompaction,
     plant: () => {
       const { all } = LogHolds.prototype;
       return [
@@ -94,18 +87,14 @@ export const STALLS = {
   },
   /** Each deletion of a key in a transaction frees the key's bytes anew. */
   deletion_credited_again: {
-    canShow: ({ hoardShare }) => hoardShare > 0,
     plant: plantRepeatedCredit,
   },
   /** Reclaiming writes the compaction point of the last durable manifest, although a newer one is on its way. */
   stale_compaction_point: {
-    canShow: ({ recovery }) => (recovery?.repairs ?? 0) > 0,
     plant: plantStalePoint,
   },
   /** A leader whose files a follower has rejected verifies only its base. */
   rejected_file_unchecked: {
-    canShow: ({ recovery }) =>
-      recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
     plant: () => {
       const { scrubFiles } = SegmentLog.prototype;
       return [

@@ -2,18 +2,15 @@
 
 import { Rates } from "../../../src/broker/queues/rates.ts";
 import { MessageTable } from "../../../src/topics/message-table.ts";
-import type { ClusterPlan } from "./plan.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { allowed } = Rates.prototype;
 const { write } = MessageTable.prototype;
-const canShow = ({ hasSteering }: ClusterPlan): boolean => hasSteering;
 
 /** The bugs by name. */
 export const STEERING_BUGS = {
   /** The start of an attempt is not stored, so each extension begins the time limit again. */
   steering_start_forgotten: {
-    canShow,
     plant: () => [
       replace(MessageTable.prototype, {
         write(address, queueId, message) {
@@ -24,12 +21,10 @@ export const STEERING_BUGS = {
   },
   /** The rate holds for each request, not for all workers together. */
   steering_rate_per_request: {
-    canShow,
     plant: () => [replace(Rates.prototype, { count: () => undefined })],
   },
   /** A paused queue hands out one job per request. */
   steering_pause_ignored: {
-    canShow,
     plant: () => [
       replace(Rates.prototype, {
         allowed(queue) {

@@ -30,9 +30,7 @@ import { PeerPositions } from "../../../src/replica/positions.ts";
 import { ProducerTable } from "../../../src/topics/mod.ts";
 import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";
 import type { ClusterNode } from "./node.ts";
-import type { ClusterPlan } from "./plan.ts";
 import { isStall, STALLS, type StallBug } from "./planted-stalls.ts";
-import type { ClusterWorldOptions } from "./world.ts";
 
 /** The names of all bugs that can be planted in a simulated cluster, to prove that the simulation finds them. */
 export const CLUSTER_BUGS = [
@@ -66,56 +64,6 @@ export const CLUSTER_BUGS = [
 ] as const;
 
 export type ClusterBug = (typeof CLUSTER_BUGS)[number];
-
-/** The options with which the search for a planted bug runs. */
-export const optionsFor = (bug: ClusterBug): ClusterWorldOptions => ({
-  bug,
-  isPlain: !isStall(bug) || bug.startsWith("compressed_"),
-  hasBucket: bug.startsWith("bucket_"),
-  hasCompaction: bug === "tombstones_early",
-  hasEpochMembers: bug.startsWith("epoch_"),
-  hasSteering: bug.startsWith("steering_"),
-  hasSchedules: bug.startsWith("schedule_"),
-  hasHooks: bug.startsWith("hook_"),
-  compresses: bug.startsWith("compressed_"),
-  hasProducers: bug.startsWith("producer_"),
-});
-
-/** Whether the faults and requests chosen for a simulation can reveal a planted bug. */
-export function canShow(bug: ClusterBug, plan: ClusterPlan): boolean {
-  if (isStall(bug)) return STALLS[bug].canShow(plan);
-  const { faults, keyShare, queueShare } = plan;
-  const ends = faults.power || faults.kill || faults.primitive;
-  switch (bug) {
-    case "vote_not_synced":
-    case "two_writes_in_flight":
-      return faults.power;
-    case "truncation_in_place":
-      return faults.partition && ends;
-    case "configuration_not_persisted":
-      return (faults.members || faults.wipe) && ends;
-    case "wiped_voter_votes":
-      return faults.wipe;
-    case "learner_counted_as_voter":
-      return faults.members || faults.wipe;
-    case "read_without_barrier":
-      return keyShare > 0 && faults.partition;
-    case "pending_state_ignored":
-      return keyShare > 0;
-    case "lease_not_logged":
-    case "late_worker_counts":
-    case "dead_letter_copied_again":
-      return queueShare > 0;
-    case "missing_log_unnoticed":
-      return faults.lose;
-    case "old_copy_unnoticed":
-      return faults.copy;
-    case "stale_term_append_accepted":
-      return faults.partition && (faults.clogs || faults.pause);
-    default:
-      return true;
-  }
-}
 
 /** Turns off those checks of the simulated disk that would catch a planted bug before the simulation does. */
 export function plantedDisk(bug: ClusterBug | undefined): Partial<SimDiskOptions> {

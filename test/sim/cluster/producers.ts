@@ -64,10 +64,10 @@ export class IdempotentProducers {
   readonly #waiters: { producer: Producer; connection: Connection; batch: Batch }[] = [];
   readonly #nodeOfNumber = new Map<number, string>();
 
-  constructor(world: ClusterWorld, prng: Prng, isWanted: boolean) {
+  constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
     this.#prng = prng;
-    const length = isWanted && (prng.chance(0.4) || world.plan.hasCodecs) ? 1 + prng.below(3) : 0;
+    const length = Math.min(3, world.plan.features.producers);
     this.#producers = Array.from({ length }, () => ({
       nextMs: prng.below(500),
       stream: undefined,

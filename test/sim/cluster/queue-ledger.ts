@@ -104,17 +104,16 @@ export class QueueLedger {
     return this.#leases.has(`${queueId} ${lease}`);
   }
 
-  /** Number of readable messages in all work queues that are not settled yet (for example, by an acknowledgement). */
-  unsettled(): number {
-    let count = 0;
+  /** Whether every readable message of every work queue is settled (for example, by an acknowledgement). */
+  isSettled(): boolean {
     for (const queue of this.#queues.values()) {
       if (!queue.topic.isAlive) continue;
       for (const [partition, { records, floor }] of queue.topic.partitions.entries())
-        for (let offset = floor; offset < records.length; offset++)
+        for (let offset = records.length - 1; offset >= floor; offset--)
           if (isFor(queue, records[offset]) && !queue.settled.has(`${partition}/${offset}`))
-            count += 1;
+            return false;
     }
-    return count;
+    return true;
   }
 
   set({ queueId, group, settings }: QueueSet, topic: LedgerTopic): void {

@@ -46,7 +46,7 @@ export class QueueSteering {
 
   get #isOn(): boolean {
     const { plan, ledger } = this.#world;
-    return plan.hasSteering && ledger.featureLevel >= FEATURE.queueSteering;
+    return plan.features.steering > 0 && ledger.featureLevel >= FEATURE.queueSteering;
   }
 
   /** The time limit and the rate of every queue of this seed. */
@@ -57,6 +57,7 @@ export class QueueSteering {
   /** Sometimes starts a request of the operator. @returns whether it did. */
   begin(client: Client, queue: LedgerQueue): boolean {
     if (!this.#isOn || !this.#prng.chance(0.2)) return false;
+    client.feature = "steering";
     const partition = this.#prng.below(queue.topic.partitions.length);
     const { records = [] } = queue.topic.partitions[partition] ?? {};
     const offset = Math.max(0, (queue.next[partition] ?? 0) + this.#prng.below(12) - 6);

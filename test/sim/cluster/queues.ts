@@ -61,15 +61,9 @@ export class QueueCalls {
     return choices[this.#prng.below(choices.length)] as T;
   }
 
-  /** Decides at random whether a client's next request goes to a work queue. */
-  isNext(): boolean {
-    const { queueShare } = this.#world.plan;
-    return queueShare > 0 && this.#prng.chance(queueShare);
-  }
-
   /** Picks the milliseconds by which work queues delay the delivery of a new record; 0: no delay. */
   delay(): number {
-    return this.#world.plan.queueShare > 0 && this.#prng.chance(0.15)
+    return this.#world.plan.features.queues > 0 && this.#prng.chance(0.15)
       ? 1 + this.#prng.below(1500)
       : 0;
   }
@@ -218,9 +212,10 @@ export class QueueCalls {
   /** Whether every message of all work queues is settled. If not, a simulated worker leases and acknowledges more messages. */
   isDrained(): boolean {
     const { ledger, nodes, now } = this.#world;
-    if (ledger.queues.unsettled() === 0) return true;
+    if (now < this.#busyUntilMs) return false;
+    if (ledger.queues.isSettled()) return true;
     const leader = nodes.find(({ replica }) => replica?.isLeading === true);
-    if (leader === undefined || now < this.#busyUntilMs) return false;
+    if (leader === undefined) return false;
     this.#busyUntilMs = now + AGAIN_MS;
     for (const topic of ledger.topics.values())
       for (const group of topic.isAlive ? GROUPS : []) {

@@ -26,13 +26,24 @@ const DELETE_SHARE = 0.2;
 /** Runs and checks the recoveries of one simulation. */
 export class Recovery {
   /** What the simulation has reached. */
-  readonly counts = { upgrades: 0, copies: 0, damagedFiles: 0, repairs: 0 };
+  readonly counts = { upgrades: 0, returns: 0, copies: 0, damagedFiles: 0, repairs: 0 };
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
 
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
     this.#prng = prng;
+  }
+
+  /** Upgrades node after node in the first half of the faults, so that the new level's features meet them. */
+  roll(share: number): void {
+    const { plan, nodes } = this.#world;
+    if (plan.upgrade === undefined || !plan.rollsEarly) return;
+    const node = nodes[Math.floor(((share - 0.1) / 0.3) * nodes.length)];
+    if (node === undefined || node.featureLevelMax === plan.upgrade.to) return;
+    node.featureLevelMax = plan.upgrade.to;
+    this.#world.processDies(node, "to be upgraded");
+    node.startMs = this.#world.now + 1;
   }
 
   /** Restarts the members that still run the old version, one by one. The cluster must then reach the new feature level. */
@@ -87,7 +98,7 @@ export class Recovery {
   #load(count: number, pauseMs: number, deleteShare = 0): void {
     const { clients, compaction } = this.#world;
     const write = (client: Client): void => {
-      if (compaction?.isNext() === true) compaction.begin(client);
+      if (compaction !== undefined && this.#prng.chance(0.4)) compaction.begin(client);
       else clients.write(client, deleteShare);
     };
     clients.reopen({ count, pauseMs, begin: write });
@@ -185,6 +196,7 @@ export class Recovery {
       return (isListed || !isWiped) && world.voters().includes(node.id);
     };
     world.until(isVoter, RETURN_MS_MAX, `${node.id} does not become a ready voter under load`);
+    this.counts.returns += 1;
     this.counts.copies += node.copies - before;
   }
 }

@@ -1,7 +1,5 @@
 // How a bug is planted in code that all simulated nodes share.
 
-import type { ClusterPlan } from "./plan.ts";
-
 /** Replaces properties of a prototype. Returns a function that puts the old ones back. */
 export function replace<T extends object>(prototype: T, by: Partial<T> & ThisType<T>): () => void {
   const before = Object.getOwnPropertyDescriptors(prototype);
@@ -10,7 +8,6 @@ export function replace<T extends object>(prototype: T, by: Partial<T> & ThisTyp
 }
 
 export interface Stall {
-  readonly canShow: (plan: ClusterPlan) => boolean;
   /** Plants the bug in all nodes. Returns the functions that remove it. */
   readonly plant: () => readonly (() => void)[];
 }

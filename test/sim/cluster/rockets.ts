@@ -16,19 +16,12 @@ export class RocketCalls {
   readonly #world: ClusterWorld;
   readonly #clients: Clients;
   readonly #prng: Prng;
-  readonly #share: number;
   #produces = 0;
 
   constructor(world: ClusterWorld, clients: Clients, prng: Prng) {
     this.#world = world;
     this.#clients = clients;
     this.#prng = prng;
-    this.#share = prng.chance(0.25) ? 0.15 : 0;
-  }
-
-  /** Decides whether a simulated client's next request uses the in-memory topic. */
-  isNext(): boolean {
-    return this.#share > 0 && this.#prng.chance(this.#share);
   }
 
   /** Starts a client request that creates the in-memory topic, or writes to it if it exists. */

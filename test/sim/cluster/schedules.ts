@@ -23,30 +23,13 @@ const FIRING_MS_MAX = 120_000;
 /** Schedules that are due this soon are cancelled in the end, so that the log comes to rest. */
 const SOON_MS = 600_000;
 
-/** Changes a plan so that schedules meet their thresholds, wrong clocks, full disks and re-syncs, in a short run. */
+/** Changes a plan so that schedules meet their thresholds and wrong clocks. */
 export function withSchedules(plan: ClusterPlan, prng: Prng): ClusterPlan {
   const pick = (...values: number[]): number => values[prng.below(values.length)] as number;
   const { faults, tuning } = plan;
   return {
     ...plan,
-    hasSchedules: true,
-    // Three quick nodes with few heartbeats leave most events to the schedules.
-    ...{ voters: 3, spares: 0, isFormed: true, writeConcern: "majority" as const },
-    ...{ tickMs: 50, heartbeatTicks: 2, electionTicks: 6, timeoutMs: 300 },
-    latencyMsMax: Math.min(plan.latencyMsMax, 20),
-    diskMsMax: Math.min(plan.diskMsMax, 12),
-    upgrade: prng.chance(0.2) ? plan.upgrade : undefined,
-    clients: pick(2, 3),
-    thinkMsMax: pick(100, 300, 600),
-    eventsMax: 1500,
-    faultMs: pick(150, 300, 600),
-    faults: {
-      ...faults,
-      members: false,
-      clock: prng.chance(0.7),
-      full: prng.chance(0.3),
-      wipe: prng.chance(0.4),
-    },
+    faults: { ...faults, clock: faults.clock || prng.chance(0.4) },
     brokerLimits: {
       ...plan.brokerLimits,
       scheduleBytesMax: pick(800, 1500, 1 << 26, 1 << 26, 1 << 26),
@@ -80,7 +63,6 @@ export class ScheduleCalls {
   readonly #history: ScheduleLedger[] = [];
   readonly #sent: Transaction[] = [];
   #values = 0;
-  #isUnderWay = false;
 
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
@@ -112,20 +94,9 @@ export class ScheduleCalls {
     this.counts[what] = (this.counts[what] ?? 0) + count;
   }
 
-  /** Whether faults may begin. Before there are schedules, they would only keep clients from setting any. */
-  get isUnderWay(): boolean {
-    this.#isUnderWay ||= this.ledger.known.size > 1 || this.#world.plan.upgrade !== undefined;
-    return this.#isUnderWay;
-  }
-
-  /** Decides whether a simulated client's next request concerns schedules. */
-  isNext(): boolean {
-    return this.#prng.chance(0.85);
-  }
-
   begin(client: Client): void {
     const { clients, ledger, nodes } = this.#world;
-    const name = this.#pick(TIMED_TOPICS.slice(0, this.#isUnderWay ? 2 : 1));
+    const name = this.#pick(TIMED_TOPICS.slice(0, this.#sent.length > 1 ? 2 : 1));
     const topic = ledger.state.byName(name);
     const draw = this.#prng.below(100);
     if (this.#prng.chance(0.2)) client.target = this.#pick(nodes);

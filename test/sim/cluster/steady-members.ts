@@ -43,7 +43,7 @@ export class SteadyMembers {
   call(node: ClusterNode, broker: Broker, topic: LedgerTopic): void {
     if (!this.#stores(broker)) return;
     this.#callKafka(node, broker);
-    if (this.#world.plan.hasEpochMembers) this.epochs.call(node, broker);
+    if (this.#world.plan.features.epochs) this.epochs.call(node, broker);
     this.#callHttp(node, broker, topic, `s${this.#prng.below(2)}`);
   }
 

@@ -12,16 +12,18 @@ import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
 import { SimNetwork } from "../../support/sim/network.ts";
 import { isDamage } from "../faults.ts";
+import type { Overrides } from "../features.ts";
 import { claim, Violation } from "../shadow.ts";
 import { BackupJudge } from "./backup.ts";
 import { WorldBucket } from "./bucket.ts";
 import { Budgets } from "./budgets.ts";
-import { type Demands, planOf } from "./circumstances.ts";
+import { planOf } from "./circumstances.ts";
 import { Clients } from "./clients.ts";
 import { isColdFault } from "./cold-reads.ts";
 import { CompactedCalls } from "./compaction.ts";
 import { CompressedFiles } from "./compressed-files.ts";
 import { ClusterFaults } from "./faults.ts";
+import type { ClusterFeature } from "./features.ts";
 import { Hoarders } from "./hoarders.ts";
 import { HookCalls } from "./hooks.ts";
 import { Invariants } from "./invariants.ts";
@@ -52,11 +54,10 @@ const LOOKS_MAX = 20;
 const DOWN_MS_MAX = 1500;
 
 /** Options of a simulation besides its seed. */
-export interface ClusterWorldOptions extends Demands {
+export interface ClusterWorldOptions {
   readonly keepTrace?: boolean;
   readonly bug?: ClusterBug | undefined;
-  /** Whether the simulation may have idempotent producers; true by default. */
-  readonly hasProducers?: boolean;
+  readonly features?: Overrides<ClusterFeature> | undefined;
 }
 
 /** A simulation of a cluster. */
@@ -104,10 +105,10 @@ export class ClusterWorld {
   constructor(seed: number, options: ClusterWorldOptions = {}) {
     const prng = new Prng(seed);
     this.bug = options.bug;
-    this.plan = planOf(prng, options);
+    this.plan = planOf(prng, options.features);
     this.trace = new ClusterTrace(options.keepTrace ?? false);
     this.scheduler = prng.fork("scheduler");
-    const { faults, latencyMsMax, voters, spares } = this.plan;
+    const { faults, features, latencyMsMax, voters, spares } = this.plan;
     this.network = new SimNetwork(prng.fork("network"), {
       latencyMsMax,
       bytesPerSecond: this.plan.linkBytesPerSecond,
@@ -141,23 +142,17 @@ export class ClusterWorld {
     this.codecPrng = prng.fork("codecs");
     this.clients = new Clients(this, prng.fork("workload"));
     this.members = new MemberClient(this, prng.fork("members"));
-    if (this.plan.hasTransactions)
-      this.transactors = new Transactors(this, prng.fork("transactors"));
+    if (features.txn) this.transactors = new Transactors(this, prng.fork("transactors"));
     this.faults = new ClusterFaults(this, prng.fork("faults"));
-    this.producers = new IdempotentProducers(
-      this,
-      prng.fork("producers"),
-      options.hasProducers ?? true,
-    );
-    this.bucket = this.plan.hasBucket ? new WorldBucket(this, prng.fork("bucket")) : undefined;
+    this.producers = new IdempotentProducers(this, prng.fork("producers"));
+    this.bucket = features.bucket ? new WorldBucket(this, prng.fork("bucket")) : undefined;
     this.backup = this.bucket && new BackupJudge(this, this.bucket, prng.fork("backup"));
-    this.compaction = this.plan.hasCompaction
+    this.compaction = features.compaction
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
-    if (this.plan.hasSchedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
-    if (this.plan.hasHooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
-    if (this.plan.limits.compresses)
-      this.compressed = new CompressedFiles(this, prng.fork("compressed"));
+    if (features.schedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
+    if (features.hooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
+    if (features.zstd) this.compressed = new CompressedFiles(this, prng.fork("compressed"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
     this.ledger.onEntry.push(() => this.budgets.committed());
@@ -182,9 +177,12 @@ export class ClusterWorld {
     plantEverywhere(this.bug);
     try {
       if (!this.plan.isFormed) this.#form();
-      const { durationMs, eventsMax } = this.plan;
-      while (this.now < durationMs && this.trace.step < eventsMax)
-        this.#event((this.schedules ?? this.hooks)?.isUnderWay ?? true);
+      const { durationMs, eventsMax, calmShare } = this.plan;
+      const share = (): number => Math.max(this.now / durationMs, this.trace.step / eventsMax);
+      while (share() < 1) {
+        this.recovery.roll(share());
+        this.#event(share() >= calmShare);
+      }
       this.#heal();
       this.schedules?.finish();
       this.hooks?.finish();

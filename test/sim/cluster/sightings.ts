@@ -1,0 +1,163 @@
+// How each planted bug of a cluster must be found: by which violation, and in seeds with which features and faults.
+
+import { Prng } from "../../../src/lib/prng.ts";
+import { only } from "../features.ts";
+import type { Findable } from "../search.ts";
+import { planOf } from "./circumstances.ts";
+import { CLUSTER_FEATURES, type ClusterFeature } from "./features.ts";
+import type { ClusterPlan } from "./plan.ts";
+import type { ClusterBug } from "./planted.ts";
+
+type Sighting = readonly [
+  hint: number,
+  violation: RegExp,
+  features?: readonly ClusterFeature[],
+  canShow?: (plan: ClusterPlan) => boolean,
+];
+
+const restarts = ({ faults }: ClusterPlan): boolean =>
+  faults.power || faults.kill || faults.primitive;
+const hasLearners = ({ faults }: ClusterPlan): boolean => faults.members || faults.wipe;
+
+const LOST_ENTRY = /had entry \d+, which was agreed on, and has it no more/;
+const NO_QUORUM = /to be committed, and too few of/;
+const STALE_LEADER = /leads term \d+ without entry|which lacks it, could lead/;
+const STORED_AGAIN = /stores e\d+ again, whose period ends/;
+const LOST_GROUP = /generation \d+ was assigned by|answers k\d+ of a stable group/;
+
+const SIGHTINGS: Record<ClusterBug, Sighting> = {
+  vote_not_synced: [
+    205,
+    /Both .* lead term|Cannot trust state: the log ends in term/,
+    [],
+    ({ faults }) => faults.power,
+  ],
+  candidate_log_not_compared: [1, STALE_LEADER],
+  old_term_committed_by_counting: [
+    15,
+    /which lacks it, could lead|is ready at \d+; \d+ was agreed on/,
+  ],
+  commit_before_own_sync: [3, NO_QUORUM],
+  two_writes_in_flight: [
+    60,
+    /lost what nobody took|which was agreed on, and has it no more/,
+    [],
+    ({ faults }) => faults.power,
+  ],
+  truncation_in_place: [
+    1,
+    /Cannot read \d+\.log at|not what produce \d+ put there/,
+    [],
+    (plan) => plan.faults.partition && restarts(plan),
+  ],
+  configuration_not_persisted: [
+    68,
+    /went by membership \d+, and goes by/,
+    [],
+    (plan) => hasLearners(plan) && restarts(plan),
+  ],
+  wiped_voter_votes: [
+    3,
+    /votes with a directory that the cluster has not accepted/,
+    [],
+    ({ faults }) => faults.wipe,
+  ],
+  refusal_from_pending_state: [4, /Produce \d+ expected \d+ and is told/],
+  stale_term_append_accepted: [
+    71,
+    LOST_ENTRY,
+    [],
+    ({ faults }) => faults.partition && (faults.clogs || faults.pause),
+  ],
+  ack_with_corrupt_entry: [1, /not what produce \d+ put there/],
+  learner_counted_as_voter: [3, NO_QUORUM, [], hasLearners],
+  read_without_barrier: [
+    2,
+    /and its stable end was|A linearizable read/,
+    ["keys"],
+    ({ faults }) => faults.partition,
+  ],
+  pending_state_ignored: [3, /has cas \d+ twice/, ["keys"]],
+  missing_log_unnoticed: [
+    35,
+    /starts without .*, and does not notice/,
+    [],
+    ({ faults }) => faults.lose,
+  ],
+  old_copy_unnoticed: [
+    28,
+    /does not come to rest: .* on an old copy/,
+    [],
+    ({ faults }) => faults.copy,
+  ],
+  lease_not_logged: [4, /and the log does not say so/, ["queues"]],
+  late_worker_counts: [4, /changes without its worker|by a worker that lost it/, ["queues"]],
+  dead_letter_copied_again: [4, /copies message .*, and does not give it up/, ["queues"]],
+  producer_state_not_applied: [1, /Produce \d+ is stored twice/, ["producers"]],
+  producer_answered_before_commit: [1, /is said to be at .*, and is nowhere/, ["producers"]],
+  bucket_time_search_local: [2, /finds \d+ for the time/, ["bucket"]],
+  bucket_evicted_before_commit: [14, /ends at \d+ of \d+|has a hole at/, ["bucket"]],
+  bucket_writer_reused: [5, /is replaced by other bytes/, ["bucket"]],
+  bucket_deleted_by_current_state: [21, /is deleted, although a restore/, ["bucket"]],
+  tombstones_early: [24, /its tombstone may be gone/, ["compaction"]],
+  kafka_members_forgotten: [4, LOST_GROUP, ["groups"]],
+  http_members_forgotten: [5, /answers member s\d+: partition_reassigned/, ["groups"]],
+  assignment_before_commit: [3, LOST_GROUP, ["groups"]],
+  epoch_raised_by_leader: [28, /has epoch \d+ for a stable group/, ["groups", "epochs"]],
+  epoch_without_revocation: [10, /gets a partition of/, ["groups", "epochs"]],
+  block_per_key: [
+    25,
+    /bytes for keys that count/,
+    ["limits"],
+    ({ tuning }) => !tuning.kv?.blockAddressesMax,
+  ],
+  members_hold_nothing: [2, /begins copy \d+ of the log/, ["recovery", "compaction"]],
+  deletion_credited_again: [22, /makes \d+ bytes of keys of/, ["limits"]],
+  stale_compaction_point: [
+    21,
+    /compaction point must not move back|had compacted up to/,
+    ["recovery", "compaction"],
+    ({ recovery }) => recovery?.repairs !== 0,
+  ],
+  rejected_file_unchecked: [
+    26,
+    /does not become a ready voter under load/,
+    ["recovery"],
+    ({ recovery }) =>
+      recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
+  ],
+  passed_records_unhidden: [
+    8,
+    /passes on records that are not committed/,
+    ["txn"],
+    ({ partitionsMax }) => partitionsMax > 1,
+  ],
+  queue_leases_holes: [1, /is a copy for another queue, or not committed/, ["txn", "queues"]],
+  aborted_record_replaces: [4, /has lost k\d+ at/, ["txn", "compaction"]],
+  aborted_end_not_passed: [1, /ends at \d+ of \d+/, ["txn"]],
+  aborted_records_exported: [1, /An export .* which is aborted/, ["txn"]],
+  steering_start_forgotten: [4, /is leased for \d+ ms, and its limit is/, ["queues", "steering"]],
+  steering_rate_per_request: [8, /hands out \d+ jobs in/, ["queues", "steering"]],
+  steering_pause_ignored: [7, /is handed out in a pause/, ["queues", "steering"]],
+  schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],
+  schedule_pending_ignored: [3, /fires \S+ for \d+ again/, ["schedules"]],
+  schedule_survives_topic: [2, /has \d+ schedules, not/, ["schedules"]],
+  hook_pending_ignored: [2, STORED_AGAIN, ["hooks"]],
+  hook_forgotten_early: [5, STORED_AGAIN, ["hooks"]],
+  compressed_not_synced: [4, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],
+  compressed_table_unchecked: [3, /does not repair \S+\.zst/, ["zstd"]],
+};
+
+function findable([hint, violation, names = [], canShow]: Sighting): Findable<ClusterFeature> {
+  const features = only(CLUSTER_FEATURES, names);
+  return {
+    hint,
+    violation,
+    features,
+    canShow: (seed) => canShow?.(planOf(new Prng(seed), features)) ?? true,
+  };
+}
+
+export const CLUSTER_PLANTED = Object.fromEntries(
+  Object.entries(SIGHTINGS).map(([bug, sighting]) => [bug, findable(sighting)]),
+) as Record<ClusterBug, Findable<ClusterFeature>>;

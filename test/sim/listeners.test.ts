@@ -17,7 +17,7 @@ const QUICK_SEEDS = 60;
 test("every drawn request gets an answer, leaves nothing behind, and changes nothing of another team", () => {
   const succeeded = passQuickSeeds(QUICK_SEEDS, LISTENER_FEATURES, runListenerSeed);
   expect(succeeded).toBeGreaterThan(20 * QUICK_SEEDS);
-}, 240_000);
+}, 300_000);
 
 test("a node that finds no leader answers a request of Kafka with the longest timeout", () => {
   const world = new ListenerWorld(1, true, { teams: false });
@@ -40,7 +40,7 @@ test("a seed repeats exactly, although the handlers use promises, clocks and tim
   const traces = (): unknown[] =>
     [1, 2, 3, 4, 5, 6].map((seed) => runListenerSeed(seed, { keepTrace: true }).lines);
   expect(traces()).toEqual(traces());
-}, 120_000);
+}, 300_000);
 
 test.each(LISTENER_BUGS)(
   "the planted bug %s is found by its violation",

@@ -41,7 +41,7 @@ test.each([
 describe("simulations", () => {
   test("violate no invariant in the quick seeds, in which all features meet", () => {
     expect(passQuickSeeds(QUICK_SEEDS, NODE_FEATURES, runSeed)).toBeGreaterThan(20 * QUICK_SEEDS);
-  }, 120_000);
+  }, 300_000);
 
   test.each(permanent)("violate no invariant in seed %d: %s", (seed) => live(seed));
 

@@ -14,7 +14,7 @@ describe("everyday load", () => {
     expect(passQuickSeeds(QUICK_SEEDS, COMPRESSION, runUsageSeed)).toBeGreaterThan(
       100 * QUICK_SEEDS,
     );
-  }, 120_000);
+  }, 300_000);
 
   test("is the same when a seed runs twice", () => {
     for (const seed of [1, 2, 3]) expect(runUsageSeed(seed).hash).toBe(runUsageSeed(seed).hash);

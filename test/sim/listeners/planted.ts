@@ -24,21 +24,21 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 2,
+    hint: 15,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },
   /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
   lease_settled_twice: {
     violation: /must be settled under only one lease/,
-    hint: 118,
+    hint: 44,
     features: QUEUES,
     plant: plantRepeatedSettlement,
   },
   /** A group's name means the same group for all teams. */
   teams_share_groups: {
     violation: /Team A cannot join its group|Team B has changed team A's (group|positions)/,
-    hint: 2,
+    hint: 4,
     features: { teams: true, groups: true },
     plant: plantSharedGroups,
   },

@@ -39,13 +39,13 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   ],
   commit_before_own_sync: [3, NO_QUORUM],
   two_writes_in_flight: [
-    60,
+    133,
     /lost what nobody took|which was agreed on, and has it no more/,
     [],
     ({ faults }) => faults.power,
   ],
   truncation_in_place: [
-    1,
+    17,
     /Cannot read \d+\.log at|not what produce \d+ put there/,
     [],
     (plan) => plan.faults.partition && restarts(plan),
@@ -64,7 +64,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   ],
   refusal_from_pending_state: [4, /Produce \d+ expected \d+ and is told/],
   stale_term_append_accepted: [
-    71,
+    380,
     LOST_ENTRY,
     [],
     ({ faults }) => faults.partition && (faults.clogs || faults.pause),

@@ -75,6 +75,11 @@ export class Decimal {
     return `${isNegative ? "-" : ""}${digits.slice(0, -this.#scale)}.${digits.slice(-this.#scale)}`;
   }
 
+  /** The decimal as JSON text. */
+  get json(): string {
+    return this.#isText ? `"${this}"` : this.toString();
+  }
+
   toJSON(): unknown {
     return this.#isText ? this.toString() : raw(this.toString());
   }
@@ -107,19 +112,23 @@ export function exactNumber(source: string): Numeric | undefined {
   if (source.length <= DOUBLE_CHARS && !/e/i.test(source)) return double;
   if (source.length > NUMBER_CHARS_MAX) return undefined;
   if (INTEGER.test(source)) return Number.isSafeInteger(double) ? double : BigInt(source);
-  const shortest = String(double);
-  if (shortest === source) return double;
+  if (String(double) === source) return double;
   if (!Number.isFinite(double)) return undefined;
   // With an exponent, so few digits survive too, unless the double is subnormal.
   if (source.length <= DOUBLE_CHARS && Math.abs(double) >= 1e-307) return double;
-  // Other languages print the same digits with an exponent in another style, like `1.5e-07`.
-  if (source.replace(/[eE](?:(-)|\+?)0*(?=\d)/, "e$1") === double.toExponential().replace("+", ""))
+  // The digits are compared as text: arithmetic would cost as much as the exponent says, however short the number is.
+  const [, minus = "", integer = "", fraction = "", exponent = "0"] = NUMBER.exec(source) ?? [];
+  const all = integer + fraction;
+  const writtenScale = fraction.length - Number(exponent);
+  if (all === "" || Math.abs(writtenScale) > SCALE_MAX) return undefined;
+  let [start, end] = [0, all.length];
+  while (all[start] === "0") start += 1;
+  if (start === end) return 0;
+  while (all[end - 1] === "0") end -= 1;
+  const digits = minus + all.slice(start, end);
+  const scale = writtenScale - (all.length - end);
+  const power = end - start - 1 - scale;
+  if (double.toExponential().replace(".", "") === `${digits}e${power < 0 ? "" : "+"}${power}`)
     return double;
-  // Without an exponent, two spellings of the same decimal differ only in trailing zeros.
-  let end = source.length;
-  while (source[end - 1] === "0") end -= 1;
-  const digits = source.slice(0, end);
-  const scale = end - digits.indexOf(".") - 1;
-  if (scale === 0 || /e/i.test(source + shortest)) return parse(source)?.simplest();
-  return digits === shortest ? double : new Decimal(BigInt(digits.replace(".", "")), scale);
+  return scale > 0 ? new Decimal(BigInt(digits), scale) : BigInt(digits) * 10n ** BigInt(-scale);
 }

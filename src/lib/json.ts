@@ -25,26 +25,18 @@ const HAS_LARGE = /(?:^|[^.\d])\d{16}|\d[eE]\+?\d{3}/;
 /** Matches JSON numbers with 15 digits or more, or with an exponent of three digits. It may also match inside a JSON string. */
 const LONG_NUMBER = /[\d.]{16,}(?:[eE][+-]?\d+)?|\d[eE][+-]?\d{3,}/g;
 
-type Reviver = (key: string, value: unknown, context?: { readonly source?: string }) => unknown;
-
-/** Creates a `JSON.parse` reviver that keeps all digits of integers, and of decimals if `keepsDecimals` is true. */
-const exactReviver =
-  (keepsDecimals: boolean): Reviver =>
-  (_, value, context) => {
-    if (typeof value !== "number" || context?.source === undefined) return value;
-    const exact = exactNumber(context.source);
-    if (exact === undefined) throw new SyntaxError("Number is out of range or too long");
-    return exact instanceof Decimal && !keepsDecimals ? value : exact;
-  };
+/** Matches a whole JSON number. */
+const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+/** Matches the start of a string, or a number that has an exponent or more than 15 characters. */
+const STRING_OR_LONG = /"|(?<![\w.+-])(?:[\d.-]{16}|[\d.-]{1,15}[eE])[\w.+-]*/g;
+/** Greater than every number that `STRING_OR_LONG` does not match. */
+const FIRST_PLACEHOLDER = 1e15;
 
 /** Parses JSON text. @throws SyntaxError when it is invalid, is nested too deeply or has a number out of range. */
-export const parseJson = (text: string): Json => parse(text, HAS_LARGE.test(text), INTEGERS);
+export const parseJson = (text: string): Json => parse(text, HAS_LARGE.test(text), false);
 
 /** Parses JSON text like `parseJson`. A decimal number whose digits do not fit into a double becomes a `Decimal`. */
-export const parseExactJson = (text: string): Json => parse(text, hasInexactNumber(text), ALL);
-
-const INTEGERS = exactReviver(false);
-const ALL = exactReviver(true);
+export const parseExactJson = (text: string): Json => parse(text, hasInexactNumber(text), true);
 
 /** Whether a number in JSON text may have more digits than a double keeps. Most long numbers are just a double printed in full. */
 function hasInexactNumber(text: string): boolean {
@@ -58,13 +50,44 @@ function hasInexactNumber(text: string): boolean {
   return false;
 }
 
-function parse(text: string, needsCare: boolean, reviver: Reviver): Json {
+function parse(text: string, needsCare: boolean, keepsDecimals: boolean): Json {
   // Skip the depth check for JSON that is too short to exceed the nesting limit.
   if (text.length > 2 * JSON_DEPTH_MAX && depthOf(text) > JSON_DEPTH_MAX)
     throw new SyntaxError(`Nested deeper than ${JSON_DEPTH_MAX}`);
-  return needsCare
-    ? JSON.parse(text, reviver as (key: string, value: unknown) => unknown)
-    : JSON.parse(text);
+  if (!needsCare) return JSON.parse(text);
+  const { marked, sources } = withPlaceholders(text);
+  const restored = (value: unknown): unknown => {
+    if (typeof value === "number") {
+      if (value < FIRST_PLACEHOLDER) return value + 0;
+      const source = sources[value - FIRST_PLACEHOLDER] as string;
+      const exact = exactNumber(source);
+      if (exact === undefined) throw new SyntaxError("Number is out of range or too long");
+      return exact instanceof Decimal && !keepsDecimals ? Number(source) : exact;
+    }
+    if (Array.isArray(value)) for (let i = 0; i < value.length; i++) value[i] = restored(value[i]);
+    else if (typeof value === "object" && value !== null) {
+      const members = value as Record<string, unknown>;
+      for (const name of Object.keys(members)) members[name] = restored(members[name]);
+    }
+    return value;
+  };
+  return restored(JSON.parse(marked)) as Json;
+}
+
+/** Replaces each long number by one that tells its place in `sources`. A reviver would take up to a second for a megabyte. */
+function withPlaceholders(text: string): { readonly marked: string; readonly sources: string[] } {
+  const sources: string[] = [];
+  let [marked, end] = ["", 0];
+  for (let match = STRING_OR_LONG.exec(text); match !== null; match = STRING_OR_LONG.exec(text)) {
+    const [source] = match;
+    if (source === '"') STRING_OR_LONG.lastIndex = endOfString(text, match.index) + 1;
+    else if (NUMBER.test(source)) {
+      marked += `${text.slice(end, match.index)}${FIRST_PLACEHOLDER + sources.length}`;
+      sources.push(source);
+      end = match.index + source.length;
+    }
+  }
+  return { marked: marked + text.slice(end), sources };
 }
 
 /** Writes JSON text. Bigints are written as integers. */
@@ -73,17 +96,18 @@ export function writeJson(value: Json): string {
     return JSON.stringify(value);
   } catch {
     // `JSON.stringify` can fail here only because the value contains a bigint, so use the slower serializer that supports bigints.
-    return writeSlowly(value);
+    return writeExactJson(value);
   }
 }
 
-function writeSlowly(value: Json): string {
+/** As `writeJson`. It is slower for plain values, but far faster for many decimals. */
+export function writeExactJson(value: Json): string {
   if (typeof value === "bigint") return value.toString();
-  if (typeof value !== "object" || value === null || value instanceof Decimal)
-    return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(writeSlowly).join(",")}]`;
+  if (value instanceof Decimal) return value.json;
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(writeExactJson).join(",")}]`;
   const entries = Object.entries(value).filter(([, item]) => item !== undefined);
-  return `{${entries.map(([key, item]) => `${JSON.stringify(key)}:${writeSlowly(item)}`).join(",")}}`;
+  return `{${entries.map(([key, item]) => `${JSON.stringify(key)}:${writeExactJson(item)}`).join(",")}}`;
 }
 
 const QUOTE = 34;

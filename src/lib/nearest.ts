@@ -2,13 +2,18 @@
 
 /**
  * Returns the candidate with the smallest edit distance to the name. If several have the same distance, prefers one that begins
- * with the name, then the first. Returns an empty text if there are no candidates.
+ * with the name, then the first. Returns an empty text if no candidate is within `distanceMax`.
  */
-export function nearestOf(name: string, candidates: Iterable<string>): string {
+export function nearestOf(
+  name: string,
+  candidates: Iterable<string>,
+  distanceMax = Infinity,
+): string {
   let best = "";
   let fewest = Number.POSITIVE_INFINITY;
   for (const candidate of candidates) {
-    const distance = editDistance(name, candidate) - (candidate.startsWith(name) ? 0.5 : 0);
+    const distance =
+      editDistance(name, candidate, distanceMax) - (candidate.startsWith(name) ? 0.5 : 0);
     if (distance < fewest) {
       fewest = distance;
       best = candidate;
@@ -19,6 +24,9 @@ export function nearestOf(name: string, candidates: Iterable<string>): string {
 
 const UNIT = /_(?:ms|s|bytes)$/;
 const plain = (name: string): string => name.toLowerCase().replace(/[_-]/g, "");
+/** Each candidate in plain form, with its unit and without. Candidates are the program's own words, so they are few. */
+const plainForms = new Map<string, readonly string[]>();
+const formsOf = (name: string): readonly string[] => [plain(name), plain(name.replace(UNIT, ""))];
 
 /**
  * Returns the candidate most similar to a name, like `nearestOf`, but undefined when more than a third of the name is different.
@@ -28,24 +36,28 @@ export function nearOf(name: string, candidates: Iterable<string>): string | und
   const distanceMax = Math.max(1, name.length / 3);
   const all = [...candidates];
   const bare = plain(name);
-  const same = all.find((one) => plain(one) === bare || plain(one.replace(UNIT, "")) === bare);
-  if (same !== undefined) return same;
-  const nearest = nearestOf(
-    name,
-    all.filter(({ length }) => Math.abs(length - name.length) <= distanceMax),
-  );
-  return nearest !== "" && editDistance(name, nearest) <= distanceMax ? nearest : undefined;
+  const same = all.find((one) => plainForms.getOrInsertComputed(one, formsOf).includes(bare));
+  return same ?? (nearestOf(name, all, distanceMax) || undefined);
 }
 
-function editDistance(source: string, target: string): number {
-  let previous = Array.from({ length: target.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= source.length; i++) {
-    const current = [i];
-    for (let j = 1; j <= target.length; j++) {
-      const swap = (previous[j - 1] ?? 0) + (source[i - 1] === target[j - 1] ? 0 : 1);
-      current.push(Math.min(swap, (previous[j] ?? 0) + 1, (current[j - 1] ?? 0) + 1));
+/** Infinite as soon as it is sure to exceed `max`. */
+function editDistance(source: string, target: string, max: number): number {
+  if (Math.abs(source.length - target.length) > max) return Infinity;
+  const row: number[] = [];
+  for (let j = 0; j < target.length; j++) row.push(j + 1);
+  let distance = target.length;
+  for (let i = 0; i < source.length; i++) {
+    let [diagonal, least] = [i, i + 1];
+    distance = i + 1;
+    for (let j = 0; j < target.length; j++) {
+      const above = row[j] as number;
+      const swap = diagonal + (source.charCodeAt(i) === target.charCodeAt(j) ? 0 : 1);
+      distance = Math.min(swap, above + 1, distance + 1);
+      least = Math.min(least, distance);
+      row[j] = distance;
+      diagonal = above;
     }
-    previous = current;
+    if (least > max) return Infinity;
   }
-  return previous[target.length] ?? 0;
+  return distance > max ? Infinity : distance;
 }

@@ -56,8 +56,14 @@ export function asUtf8(bytes: Uint8Array): Result<Uint8Array, string> {
   const original = Buffer.from(text, "utf16le");
   if (encoding === "utf-16be") original.swap16();
   if (original.equals(rest)) return succeed(Buffer.from(text));
-  const line = text.slice(0, text.indexOf("\ufffd")).split("\n").length;
+  const line = lineAt(text, text.indexOf("\ufffd"));
   return fail(`is not valid UTF-16 in line ${line}: save it as UTF-8`);
+}
+
+function lineAt(text: string, place: number): number {
+  let line = 1;
+  for (let at = 0; at < place; at++) if (text.charCodeAt(at) === LINE_FEED) line += 1;
+  return line;
 }
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -78,7 +84,7 @@ export function lenientText(bytes: Uint8Array): string {
 export function whyGarbled(text: string): string | undefined {
   if (text.includes("\0")) return "is binary, UTF-32 or damaged UTF-16: save it as text in UTF-8";
   const at = text.indexOf("\ufffd");
-  return at < 0 ? undefined : notUtf8In(text.slice(0, at).split("\n").length);
+  return at < 0 ? undefined : notUtf8In(lineAt(text, at));
 }
 
 const notUtf8In = (line: number): string =>

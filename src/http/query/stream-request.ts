@@ -1,7 +1,7 @@
 // Builds the requests of queries and joins for the processes that run them.
 
 import { limits } from "../../config/mod.ts";
-import { type Json, writeJson } from "../../lib/json.ts";
+import { type Json, writeExactJson } from "../../lib/json.ts";
 import { unitWarnings } from "../../lib/time-number.ts";
 import type { Refusal } from "../../model/errors.ts";
 import { invalidParameter } from "../../model/invalid-parameter.ts";
@@ -33,7 +33,7 @@ export function streamRequest(
   const details = { spec, decode, warnings: warnings.concat(odd) } as StreamDetails;
   return {
     request: { kind, isLines: form === "lines", sources: opened.map(({ source }) => source) },
-    details: writeJson(details as unknown as Json),
+    details: writeExactJson(details as unknown as Json),
     topicOf: (source) => opened[source]?.topic,
   };
 }

@@ -33,6 +33,18 @@ describe("parseJson()", () => {
     },
   );
 
+  test("restores long numbers in any place, and leaves their neighbours alone", () => {
+    const long = 12345678901234567890n;
+    const text = `{"z":1e999,"z":${long},"1":[1e15,999999999999999,1000000000000001,1e-2000],"\\"${long}":-${long}}`;
+    expect(parseJson(text)).toEqual({
+      z: long,
+      1: [1e15, 1e15 - 1, 1e15 + 1, 0],
+      [`"${long}`]: -long,
+    });
+    for (const wrong of [`0${long}`, `${long}.`, `+${long}`, `--${long}`, `${long}e`, `${long}x`])
+      expect(() => parseJson(`[${long},${wrong}]`), wrong).toThrow(SyntaxError);
+  });
+
   test("refuses JSON that is nested too deeply", () => {
     const nested = (depth: number): string =>
       "[".repeat(depth) + '"]["'.repeat(1) + "]".repeat(depth);

@@ -56,6 +56,8 @@ export const PARKED_SHARE_LEFT = 0.9;
 export const STEP_MS = 5;
 /** Most topics that one step of a request creates or changes. Each step has a log entry of its own. */
 export const STEP_TOPICS = 1000;
+/** Such a step also ends after about this many characters of names and settings. */
+export const STEP_CHARS = 262_144;
 /** Most positions that a request stores or deletes in one step, which is one log entry. A Fetch with more rests before it reads. */
 export const STEP_POSITIONS = 10_000;
 /** Each batch of a Produce request counts so many bytes towards its turn, besides its own. */

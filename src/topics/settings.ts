@@ -85,7 +85,7 @@ const BOOLEAN = matching("boolean", /^(?:true|false)$/i, "must be true or false"
 const SHARE: ValueRule = {
   type: "double",
   rule: "must be a number from 0 to 1",
-  test: (value) => /^(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(value) && Number(value) <= 1,
+  test: (value) => /^(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(value) && Number(value) <= 1,
 };
 const REPLICAS = matching("list", /^[\d:, *]*$/, "must be * or a list of partition:broker");
 const POLICY = matching(

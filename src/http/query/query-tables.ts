@@ -58,8 +58,9 @@ const entryOf = <T>(entries: Readonly<Record<string, T>> | undefined, name: stri
 const isSameName = (one: string, other: string): boolean =>
   one.length === other.length && one.toLowerCase() === other.toLowerCase();
 
-const hasWord = (text: string, word: string): boolean =>
-  new RegExp(`(?<!\\w)${word.replace(/\W/g, "\\$&")}(?!\\w)`).test(text);
+/** The letter cases in which a text has a word. */
+const spellingsOf = (text: string, word: string): ReadonlySet<string> =>
+  new Set(text.match(new RegExp(`(?<!\\w)${word.replace(/\W/g, "\\$&")}(?!\\w)`, "gi")));
 
 function topicOf(
   services: HttpServices,
@@ -83,7 +84,8 @@ function topicOf(
   if (another === undefined) return succeed(topic);
   // The exact spelling decides, unless the statement has the other one, too: SQLite would read one table for both.
   const exact = found.find((candidate) => candidate.name === name);
-  if (exact !== undefined && !found.some((other) => other !== exact && hasWord(sql, other.name)))
+  const spellings = spellingsOf(sql, name);
+  if (exact !== undefined && !found.some((other) => other !== exact && spellings.has(other.name)))
     return succeed(exact);
   return fail(
     refuse(

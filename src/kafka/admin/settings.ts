@@ -199,7 +199,11 @@ export const ALTER_CONFIGS = atLeader({
     }),
 });
 
-const itemsOf = (text: string): string[] => text.split(",").flatMap((item) => item.trim() || []);
+const itemsOf = (text: string): string[] =>
+  text
+    .split(",")
+    .map((item) => item.trim())
+    .filter(Boolean);
 
 const incrementally =
   (settings: readonly (Given & { readonly operation: number })[]): SettingsRequest["changesOf"] =>

@@ -7,7 +7,7 @@ import { isName, NAME_RULE } from "../../topics/mod.ts";
 import { type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { Pace } from "../steps.ts";
-import { STEP_TOPICS } from "../tuning.ts";
+import { STEP_CHARS, STEP_TOPICS } from "../tuning.ts";
 
 /** The error of one item of a request, as the reply shows it. */
 export interface Verdict {
@@ -62,7 +62,7 @@ export function changeCheck(
 }
 
 /**
- * Submits those items that get no verdict from `prepare`, `STEP_TOPICS` at a time. Resolves to the verdict of every item, in order.
+ * Submits those items that get no verdict from `prepare`, in steps. Resolves to the verdict of every item, in order.
  * @param invalid The error for an invalid parameter.
  * @param timeoutMs The request's own timeout, if it has one.
  */
@@ -78,9 +78,9 @@ export async function submitAll<Item, Request extends { readonly name: string },
   const pace = new Pace();
   // After a timeout, the other steps would each wait as long.
   let givenUp: Result<never, Refusal> | undefined;
-  for (let from = 0; from < Math.min(items.length, ITEMS_MAX); from += STEP_TOPICS) {
-    if (from > 0) await pace.rest();
-    const step = items.slice(from, from + STEP_TOPICS).map(prepare);
+  for (const part of stepsOf(items.slice(0, ITEMS_MAX))) {
+    if (verdicts.length > 0) await pace.rest();
+    const step = part.map(prepare);
     const requests = step.filter((item): item is Request => !("error" in item));
     const all =
       requests.length === 0
@@ -100,4 +100,13 @@ export async function submitAll<Item, Request extends { readonly name: string },
   }
   while (verdicts.length < items.length) verdicts.push(BEYOND);
   return verdicts;
+}
+
+function* stepsOf<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
+  for (let from = 0, to = 0; from < items.length; from = to) {
+    const end = Math.min(items.length, from + STEP_TOPICS);
+    for (let chars = 0; to < end && chars < STEP_CHARS; )
+      chars += JSON.stringify(items[to++]).length;
+    yield items.slice(from, to);
+  }
 }

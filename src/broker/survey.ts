@@ -150,8 +150,8 @@ export class Survey {
       }
       const name = decodeText(after);
       if (name === REDRIVE_GROUP) continue;
-      const [member] = lag > ownLag ? this.broker.groupMembers.list(topic.id, name) : [];
-      if (member !== undefined && member.kafka === undefined) ownLag = lag;
+      if (lag > ownLag && this.broker.groupMembers.count(topic.id, name).protocol === "http")
+        ownLag = lag;
       const idleHours = hour === 0 ? Infinity : hoursBetween(hour, hourOf(time.now()));
       const place = { topicId: topic.id, topic: topic.name, name };
       yield {

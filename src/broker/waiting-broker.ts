@@ -83,6 +83,7 @@ export const WAITING_BROKER = {
     onChange: notCalled,
     keep: refusal,
     leave: refused,
+    count: () => ({ members: 0 }),
     list: none,
     groups: none,
     size: 0,

@@ -20,7 +20,7 @@ export function checkWithGroup<
   const topicId = broker.topic(topic)?.id ?? 0;
   const exists =
     broker.groupOffsets(topicId, group).some((offset) => offset !== undefined) ||
-    broker.groupMembers.list(topicId, group).length > 0;
+    broker.groupMembers.count(topicId, group).members > 0;
   if (!exists) return check(values);
   const checked = check({ ...values, group: "g" });
   return checked.ok ? succeed({ ...checked.value, group }) : checked;

@@ -184,7 +184,7 @@ export class Rounds {
     this.#groups.set(key, { pace, round: this.#round });
     const { groupMembers } = this.#survey.broker;
     const hasMembers = (): boolean =>
-      readMs !== undefined || groupMembers.list(topicId, name).length > 0;
+      readMs !== undefined || groupMembers.count(topicId, name).members > 0;
     const verdict = this.#judge(pace, group, ownLag, hasMembers);
     // Somebody who only looks at a topic under a new name is no consumer.
     if (verdict === undefined || (readMs ?? Infinity) < STUCK_MS_MIN) return;

@@ -164,6 +164,11 @@ export class ClassicGroup {
     return this.#topics.has(topic) || this.#topics.has(undefined);
   }
 
+  /** The number of members that may be reading a topic. */
+  readers(topic: string): number {
+    return (this.#topics.get(topic) ?? 0) + (this.#topics.get(undefined) ?? 0);
+  }
+
   /** Whether it has a member, or has given out its id. */
   has(identity: Identity): boolean {
     return this.#find(identity) !== undefined || this.#promised.has(identity.memberId);

@@ -206,6 +206,10 @@ export class ConsumerGroup {
     return this.#roster.subscribers.has(topic);
   }
 
+  readers(topic: string): number {
+    return this.#roster.subscribers.get(topic) ?? 0;
+  }
+
   has(identity: Identity): boolean {
     return this.#roster.find(identity) !== undefined;
   }
@@ -243,6 +247,9 @@ export class ConsumerGroup {
       else this.#keepPlace(old, nowMs);
       return succeed({ epoch: beat.epoch, intervalMs: 0 });
     }
+    // Names that cannot fit are refused before they are sorted and encoded.
+    const chars = [...new Set(beat.names)].reduce((sum, { length }) => sum + length, 0);
+    if (chars > this.#tuning.memberBytesMax) return fail("messageTooLarge");
     const { statement, searchedId, isSearching } = this.#search(beat, old, allowance);
     const limit = roster.limitError(statement, old, allowance.hasRoom);
     if (limit !== undefined) return fail(limit);
@@ -310,8 +317,13 @@ export class ConsumerGroup {
   /** Gives new matches to the other members with the pattern too. The finder would otherwise get all partitions, and revoke most. */
   #shareMatches({ statement: { pattern, matched } }: Member, old: Member): void {
     const found = matched.filter((name) => !old.topics.has(name));
+    const foundBytes = JSON.stringify(found).length;
+    // A heartbeat rewrites as much for others as one member may state. The rest find their matches themselves.
+    let leftBytes = this.#tuning.memberBytesMax;
     for (const other of found.length > 0 ? this.#roster.all() : []) {
       if (other.statement.pattern !== pattern) continue;
+      leftBytes -= other.row.length + foundBytes;
+      if (leftBytes < 0) return;
       const added = found.filter(
         (name) => !other.topics.has(name) && other.allowance?.mayMatch(name),
       );
@@ -353,11 +365,10 @@ export class ConsumerGroup {
     let [topicsSum, items] = [0, 0];
     for (const [name, subscribers] of roster.subscribers) {
       const topic = this.#catalog.byName(name);
+      items += subscribers + (topic?.partitions ?? 0);
       if (topic === undefined) continue;
       readable.set(name, topic);
-      const { id, partitions } = topic;
-      topicsSum = (topicsSum + crc32(encodeText(`${id} ${partitions}`))) >>> 0;
-      items += partitions + subscribers;
+      topicsSum = (topicsSum + crc32(encodeText(`${topic.id} ${topic.partitions}`))) >>> 0;
     }
     this.#pauseEndMs = nowMs + Math.floor(items / this.#tuning.assignedItemsPerMs);
     if (head.epoch === head.targetEpoch && topicsSum === head.topicsSum) return;

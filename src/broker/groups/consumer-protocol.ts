@@ -5,7 +5,7 @@
 //   assignment     version i16 | count i32 | count × (topic | count i32 | count × partition i32) | …
 //   topic          length i16 | UTF-8
 
-import { decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
+import { decodeText, viewOf } from "../../lib/bytes.ts";
 
 /** The protocol type of consumers. Kafka Connect and schema registries form groups of other types. */
 export const CONSUMER_TYPE = "consumer";
@@ -43,19 +43,21 @@ export function ownedTopics(subscription: Uint8Array): readonly NamedPartitions[
 
 /** An assignment of version 0, without user data. */
 export function encodeAssignment(topics: readonly NamedPartitions[]): Uint8Array {
-  const parts = topics.flatMap(({ topic, partitions }) => {
-    const name = encodeText(topic);
-    return [
-      Uint8Array.of(name.length >> 8, name.length),
-      name,
-      int32s([partitions.length, ...partitions]),
-    ];
-  });
-  return Buffer.concat([new Uint8Array(2), int32s([topics.length]), ...parts, int32s([-1])]);
+  const bytes = Buffer.alloc(
+    topics.reduce(
+      (sum, one) => sum + 6 + Buffer.byteLength(one.topic) + 4 * one.partitions.length,
+      10,
+    ),
+  );
+  let at = bytes.writeInt32BE(topics.length, 2);
+  for (const { topic, partitions } of topics) {
+    at = bytes.writeUInt16BE(Buffer.byteLength(topic), at);
+    at = bytes.writeInt32BE(partitions.length, at + bytes.write(topic, at));
+    for (const partition of partitions) at = bytes.writeInt32BE(partition, at);
+  }
+  bytes.writeInt32BE(-1, at);
+  return bytes;
 }
-
-const int32s = (numbers: readonly number[]): Uint8Array =>
-  Buffer.from(Int32Array.from(numbers).buffer).swap32();
 
 function topicsOf(
   bytes: Uint8Array,

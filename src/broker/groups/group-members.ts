@@ -57,6 +57,7 @@ export type MemberApi = Pick<
   | "onChange"
   | "keep"
   | "leave"
+  | "count"
   | "list"
   | "groups"
   | "size"
@@ -295,6 +296,18 @@ export class GroupMembers {
         const topic = this.#replica.state.byName(name ?? "");
         if (topic !== undefined) yield { topicId: topic.id, group: partsOfName(id).name };
       }
+  }
+
+  /** How many members of a group read a topic, and with which protocol. Unlike `list`, it looks at none of them. */
+  count(
+    topicId: number,
+    group: string,
+  ): { readonly members: number; readonly protocol?: "http" | "kafka" } {
+    const kafka = this.#kafkaReader(topicId, group);
+    if (kafka !== undefined)
+      return { members: kafka.readers(this.#nameOf(topicId)), protocol: "kafka" };
+    const members = this.#coordinator.membersOf(topicId, group).size;
+    return members === 0 ? { members } : { members, protocol: "http" };
   }
 
   /** The members of a group that read a topic. */

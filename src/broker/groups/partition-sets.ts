@@ -43,11 +43,16 @@ export const partitionSetOf = (topics: readonly TopicPartitions[]): PartitionSet
   );
 
 /** The reverse of `partitionSetOf`, in ascending order. */
-export const byTopic = (set: PartitionSet): readonly TopicPartitions[] =>
-  Array.from(
-    Map.groupBy(Float64Array.from(set).sort(), topicOfKey),
-    ([topicId, keys]): TopicPartitions => [topicId, keys.map((key) => key % SPAN)],
-  );
+export function byTopic(set: PartitionSet): readonly TopicPartitions[] {
+  const topics: [topicId: number, partitions: number[]][] = [];
+  for (const key of new Float64Array([...set]).sort()) {
+    const [topicId, last] = [topicOfKey(key), topics.at(-1)];
+    const partition = (key - topicId * SPAN) | 0;
+    if (last?.[0] === topicId) last[1].push(partition);
+    else topics.push([topicId, [partition]]);
+  }
+  return topics;
+}
 
 /** Whether two sets have the same partitions. */
 export const areSame = (one: PartitionSet, other: PartitionSet): boolean =>

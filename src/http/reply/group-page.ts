@@ -140,9 +140,8 @@ export function membersOf(
   topicId: number,
   group: string,
 ): { readonly members: number; readonly protocol: "http" | "kafka" | null } {
-  const all = broker.groupMembers.list(topicId, group);
-  const protocol = all.length === 0 ? null : all[0]?.kafka === undefined ? "http" : "kafka";
-  return { members: all.length, protocol };
+  const { members, protocol = null } = broker.groupMembers.count(topicId, group);
+  return { members, protocol };
 }
 
 /** Which page of groups is wanted. */

@@ -281,6 +281,36 @@ test("uniform spreads each topic, and assigns everything even without work left 
   expect(counts(chain, 1)[0]?.[0]).toBeGreaterThan(6);
 });
 
+function join(world: World, memberId: string, subscription: object) {
+  const client = { instanceId: undefined, clientId: "", clientHost: "", sessionMs: LONG_MS };
+  const beat = { group: "g", memberId, epoch: 0, ...client, ...subscription };
+  expect(
+    world.coordinator.beat(beat, { hasRoom: true, mayMatch: () => true }, world.nowMs).ok,
+  ).toBe(true);
+}
+
+test("a heartbeat shares a limited number of matches, and the other members find their own", () => {
+  const world = new World();
+  for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });
+  for (let i = 0; i < 100; i++)
+    world.topics.push({ id: 3 + i, name: `${i}`.padStart(249, "t"), partitions: 1 });
+  const readers = () => world.coordinator.group("g")?.readers("99".padStart(249, "t"));
+  join(world, "m0", { pattern: "t.*" });
+  expect(readers()).toBeWithin(2, 51);
+  for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });
+  expect(readers()).toBe(100);
+});
+
+test("names of missing topics count for the pause between two assignments", () => {
+  const world = new World();
+  const names = Array.from({ length: 1000 }, (_, i) => `missing-${i}`);
+  for (const memberId of ["a", "b"]) join(world, memberId, { names });
+  expect(world.coordinator.group("g")?.state).toBe("Assigning");
+  world.nowMs += names.length / BROKER_TUNING.assignedItemsPerMs;
+  for (const memberId of ["a", "b"]) join(world, memberId, { names });
+  expect(world.coordinator.group("g")?.state).toBe("Stable");
+});
+
 test("a pattern matches whole names, never backtracks, and is limited in size and in the work of one search", () => {
   const { patternSizeMax, patternStepsMax } = BROKER_TUNING;
   const isValid = (pattern: string) => isPattern(pattern, patternSizeMax);

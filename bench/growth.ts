@@ -1,14 +1,17 @@
 // Measures on the binary whether work grows faster than its job, and how long single requests hold the main thread. All times
 // are processor times, so it needs Linux. It exits with 1 if a figure misses its target.
-// Usage: bun build.ts && bun bench/growth.ts [--only jobs|requests] [--name <part of a row's name>]
+// Usage: bun build.ts && bun bench/growth.ts [--only jobs|requests|groups|parsers] [--name <part of a row's name>]
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { HOOKS } from "../test/support/hooks.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../test/support/kafka.ts";
 import { startNode } from "../test/support/process/node.ts";
 import { call } from "../test/support/process/node-client.ts";
+import { GROUPS } from "./growth/groups.ts";
 import { JOBS } from "./growth/jobs.ts";
+import { PARSERS } from "./growth/parsers.ts";
 import { REQUESTS } from "./growth/requests.ts";
 import type { Subject } from "./growth/subject.ts";
 import { circumstances, keepResult, printTable } from "./load/report.ts";
@@ -16,6 +19,11 @@ import { scratchDirectory } from "./load/servers.ts";
 
 const GROWTH_MAX = 15;
 const HELD_MS_MAX = 100;
+const ENV = {
+  ...KAFKA_ENV,
+  RF_HOOKS: JSON.stringify(HOOKS),
+  RF_KAFKA_CONSUMER_SESSION_MS: "300000",
+};
 const MIB = 2 ** 20;
 
 const { values } = parseArgs({ options: { only: { type: "string" }, name: { type: "string" } } });
@@ -34,7 +42,7 @@ const figureOf = (pid: number, file: string, name: string): number =>
 async function withNode<T>(task: (subject: Subject, pid: number) => Promise<T>): Promise<T> {
   const dataDir = join(directory, "data");
   try {
-    await using node = await startNode({ dataDir, env: KAFKA_ENV });
+    await using node = await startNode({ dataDir, env: ENV });
     const port = await kafkaPort(node);
     using clients = new DisposableStack();
     const connect = async (): Promise<KafkaClient> => clients.use(await KafkaClient.connect(port));
@@ -87,7 +95,11 @@ try {
   );
 
   const requests = [];
-  for (const { name, prepare } of chosen("requests", REQUESTS))
+  for (const { name, prepare } of [
+    ...chosen("requests", REQUESTS),
+    ...chosen("groups", GROUPS),
+    ...chosen("parsers", PARSERS),
+  ])
     requests.push(
       await withNode(async (subject, pid) => {
         const work = await prepare(subject);

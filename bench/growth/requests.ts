@@ -5,12 +5,7 @@ import { encodeText } from "../../src/lib/bytes.ts";
 import { putRecord, recordSize } from "../../src/model/record.ts";
 import { requestFrame } from "../../test/support/kafka.ts";
 import { encodeBatch } from "../../test/support/kafka-batch.ts";
-import { createTopics, range, type Subject, send, type Work } from "./subject.ts";
-
-interface Request {
-  readonly name: string;
-  prepare(subject: Subject): Promise<Work>;
-}
+import { createTopics, type Request, range, type Subject, send } from "./subject.ts";
 
 const ITEMS = 99_000;
 const names = (count = ITEMS): string[] => range(count, (i) => `name-${i}`);
@@ -25,7 +20,7 @@ const positions = (): object[] => places((partition) => ({ partition }));
 const setting = { type: 2, settings: [{ name: "retention.ms", value: "1000" }] };
 
 /** A request of Kafka's protocol, beside the compacted topic `t`. The reply is not decoded. */
-const kafka = (
+export const kafka = (
   name: string,
   body: (subject: Subject) => object | Promise<object>,
   version?: number,
@@ -42,8 +37,7 @@ const kafka = (
 
 /** The most topics and partitions that a node has by default. */
 const withAllTopics = (body: object) => async (subject: Subject) => {
-  for (let first = 0; first < 9900; first += 990)
-    await createTopics(subject, names(9900).slice(first, first + 990), 10);
+  await createTopics(subject, names(9900), 10);
   return body;
 };
 
@@ -62,16 +56,21 @@ const reading = (name: string, work: (subject: Subject) => Promise<unknown>): Re
   },
 });
 
-const posting = (name: string, path: string, body: () => string, status = 200): Request => ({
+export const posting = (
+  name: string,
+  path: string,
+  body: () => string | Uint8Array,
+  status = 200,
+): Request => ({
   name,
   async prepare(subject) {
     await createTopics(subject, ["t"], 256);
-    const bytes = encodeText(body());
+    const bytes = Buffer.from(body());
     return () => send(subject, "POST", path, bytes, status);
   },
 });
 
-const batches = (count: number, records: Uint8Array): object => ({
+export const batches = (count: number, records: Uint8Array): object => ({
   acks: -1,
   topics: [{ name: "t", partitions: range(count, (i) => ({ index: i % 256, records })) }],
 });
@@ -95,6 +94,7 @@ export const REQUESTS: readonly Request[] = [
   kafka("ListOffsets", () => ({ topics: places((index) => ({ index, timeMs: -1 })) })),
   kafka("OffsetForLeaderEpoch", () => ({ topics: places((index) => ({ index })) })),
   kafka("Metadata: unknown topics", () => ({ topics: named(), mayCreate: true })),
+  kafka("Metadata: one topic many times", () => ({ topics: named({ name: "t" }) })),
   kafka("Metadata: all topics", withAllTopics({ topics: null })),
   kafka("CreateTopics", () => ({ topics: named({ partitions: 1, replicas: 1 }) })),
   kafka("CreatePartitions", () => ({ topics: named({ partitions: 2 }) })),

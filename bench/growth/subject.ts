@@ -14,6 +14,12 @@ export interface Subject {
 /** The measured part of a job or a request. */
 export type Work = () => Promise<unknown>;
 
+/** An input whose longest hold of the main thread is measured. */
+export interface Request {
+  readonly name: string;
+  prepare(subject: Subject): Promise<Work>;
+}
+
 export const range = <T>(length: number, make: (i: number) => T): T[] =>
   Array.from({ length }, (_, i) => make(i));
 
@@ -31,7 +37,10 @@ export async function createTopics(
 ): Promise<void> {
   const settings = [{ name: "cleanup.policy", value: policy }];
   const topics = names.map((name) => ({ name, partitions, replicas: -1, settings }));
-  mustSucceed((await kafka.ask(CREATE_TOPICS, { topics, timeoutMs: 30_000 })).topics);
+  while (topics.length > 0) {
+    const request = { topics: topics.splice(0, 990), timeoutMs: 30_000 };
+    mustSucceed((await kafka.ask(CREATE_TOPICS, request)).topics);
+  }
 }
 
 /** Sends a request, and drops its reply. Throws unless it has the status. */

@@ -97,6 +97,9 @@ const contentOf = async (url: string) => ({
   ),
 });
 
+/** Listing them starts the program once for each command, so all releases share the list. */
+let currentCommands: ReturnType<typeof commandNames> | undefined;
+
 for (const release of RELEASES)
   describe.if(release.isBuilt)(`release ${release.version}`, () => {
     let folder: string;
@@ -187,9 +190,10 @@ for (const release of RELEASES)
     });
 
     test("every setting, command and flag still exists", async () => {
+      currentCommands ??= commandNames(program);
       expectAll(
         await commandNames(release.program),
-        await commandNames(program),
+        await currentCommands,
         "ayder restore --node-id",
       );
     });

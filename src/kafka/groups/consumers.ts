@@ -14,6 +14,7 @@ import { CODE } from "../codes.ts";
 import { topicIdOf } from "../topics.ts";
 import {
   bool,
+  encoderAhead,
   int8,
   int16,
   int32,
@@ -150,7 +151,20 @@ export const CONSUMER_GROUP_HEARTBEAT = api({
   },
 });
 
-function describe(call: Call, name: string) {
+const shownTopic = struct({ topicId: uuid, name: string, partitions: list(int32) });
+const assignment = struct({ topics: list(shownTopic) });
+
+const encodersOf = ({ version }: Call) => ({
+  encodeNames: encoderAhead(string, { version, isFlexible: true }),
+  encodeTopics: encoderAhead(shownTopic, { version, isFlexible: true }),
+});
+
+/** A group as it is now. Each member is a function that encodes its lists, so that a large group can take several turns. */
+function describe(
+  call: Call,
+  name: string,
+  { encodeNames, encodeTopics }: ReturnType<typeof encodersOf>,
+) {
   const { id, isCovered } = groupOf(call, name);
   const gate = gateOf(call, "read") ?? (isCovered ? undefined : "groupAuthorizationFailed");
   if (gate !== undefined) return { error: codeOfGroup(gate) };
@@ -164,13 +178,15 @@ function describe(call: Call, name: string) {
     };
   const names = new Map([...group.topics()].map((topic) => [broker.topic(topic ?? "")?.id, topic]));
   const shown = (set: PartitionSet) => ({
-    topics: byTopic(set)
-      .filter(([id]) => names.has(id))
-      .map(([id, partitions]) => ({
-        topicId: topicIdOf(broker, id),
-        name: names.get(id),
-        partitions,
-      })),
+    topics: encodeTopics(
+      byTopic(set)
+        .filter(([id]) => names.has(id))
+        .map(([id, partitions]) => ({
+          topicId: topicIdOf(broker, id),
+          name: names.get(id),
+          partitions,
+        })),
+    ),
   });
   const { targetEpoch, members } = group.details();
   return {
@@ -178,8 +194,9 @@ function describe(call: Call, name: string) {
     epoch: group.generation,
     targetEpoch,
     assignor: group.protocol,
-    members: members.map(({ memberId, statement, holding }) => ({
+    members: members.map(({ memberId, statement, holding }) => () => ({
       ...statement,
+      names: encodeNames(statement.names),
       memberId,
       epoch: holding.isAway ? EPOCH.away : holding.epoch,
       clientHost: `/${statement.clientHost}`,
@@ -190,10 +207,6 @@ function describe(call: Call, name: string) {
     })),
   };
 }
-
-const assignment = struct({
-  topics: listOf({ topicId: uuid, name: string, partitions: list(int32) }),
-});
 
 /** Shows the epochs of groups, and the partitions that their members have and should have. */
 export const CONSUMER_GROUP_DESCRIBE = api({
@@ -231,12 +244,13 @@ export const CONSUMER_GROUP_DESCRIBE = api({
   async handle(request, call) {
     const operations = operationsOf(call, request.wantsOperations);
     const groups = [];
-    for (const group of new Set(request.groups))
-      groups.push({
-        group,
-        operations,
-        ...(await call.serving.reading.run(() => describe(call, group))),
-      });
+    const [{ reading }, encoders] = [call.serving, encodersOf(call)];
+    for (const group of new Set(request.groups)) {
+      const described = await reading.run(() => describe(call, group, encoders));
+      const members = [];
+      for (const encode of described.members ?? []) members.push(await reading.run(encode));
+      groups.push({ group, operations, ...described, members });
+    }
     return { groups };
   },
 });

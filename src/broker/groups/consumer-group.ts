@@ -248,8 +248,9 @@ export class ConsumerGroup {
       return succeed({ epoch: beat.epoch, intervalMs: 0 });
     }
     // Names that cannot fit are refused before they are sorted and encoded.
-    const chars = [...new Set(beat.names)].reduce((sum, { length }) => sum + length, 0);
-    if (chars > this.#tuning.memberBytesMax) return fail("messageTooLarge");
+    const fit = (names: readonly string[] = []): boolean =>
+      names.reduce((sum, { length }) => sum + length, 0) <= this.#tuning.memberBytesMax;
+    if (!fit(beat.names) && !fit([...new Set(beat.names)])) return fail("messageTooLarge");
     const { statement, searchedId, isSearching } = this.#search(beat, old, allowance);
     const limit = roster.limitError(statement, old, allowance.hasRoom);
     if (limit !== undefined) return fail(limit);
@@ -318,8 +319,8 @@ export class ConsumerGroup {
   #shareMatches({ statement: { pattern, matched } }: Member, old: Member): void {
     const found = matched.filter((name) => !old.topics.has(name));
     const foundBytes = JSON.stringify(found).length;
-    // A heartbeat rewrites as much for others as one member may state. The rest find their matches themselves.
-    let leftBytes = this.#tuning.memberBytesMax;
+    // A heartbeat rewrites less for others than one member may state. The rest find their matches themselves.
+    let leftBytes = this.#tuning.memberBytesMax / 4;
     for (const other of found.length > 0 ? this.#roster.all() : []) {
       if (other.statement.pattern !== pattern) continue;
       leftBytes -= other.row.length + foundBytes;

@@ -78,7 +78,9 @@ export function checkNode(world: ClusterWorld, node: ClusterNode): boolean {
     const times = topic.partitions.flatMap(({ records }) => records.map(({ timeMs }) => timeMs));
     const timeMs = times[times.length >> 1];
     if (world.bucket === undefined || timeMs === undefined) continue;
-    if (world.wait(node, searchByTime(node, topic, timeMs)) !== true) return false;
+    // Like a read, a search in the bucket may time out, and goes on for the next attempt.
+    for (let attempt = 1; world.wait(node, searchByTime(node, topic, timeMs)) !== true; attempt++)
+      if (attempt === READ_ATTEMPTS) return false;
     if (ledger.lastIndex !== lastIndex) return false;
   }
   if (!node.hasRot) ledger.transactions.checkExport(node.id, PlainFiles.of(node.disk.files));

@@ -93,8 +93,8 @@ export interface BrokerTuning {
   readonly consumerHurriedBeatMs: number;
   /** Such a group pauses for a millisecond per this many subscriptions and partitions before it computes targets again. */
   readonly assignedItemsPerMs: number;
-  /** Maximum number of passes in which the uniform assignor evens out members with different subscriptions. */
-  readonly assignRoundsMax: number;
+  /** Maximum steps in which the uniform assignor evens out different subscriptions. A step sets one quota of one member. */
+  readonly assignStepsMax: number;
   /** Maximum characters of a subscription's pattern with its repetitions written out. */
   readonly patternSizeMax: number;
   /** The work after which a heartbeat stops testing topics: instructions of the pattern times characters of names. */
@@ -266,7 +266,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   consumerBeatMs: 3000,
   consumerHurriedBeatMs: 250,
   assignedItemsPerMs: 100,
-  assignRoundsMax: 10,
+  assignStepsMax: 200_000,
   patternSizeMax: 2000,
   patternStepsMax: 250_000,
   emptyGroupMs: 600_000,

@@ -122,7 +122,7 @@ const BROKER: Choices<BrokerTuning> = {
   consumerBeatMs: [],
   consumerHurriedBeatMs: [],
   assignedItemsPerMs: [],
-  assignRoundsMax: [],
+  assignStepsMax: [],
   patternSizeMax: [],
   patternStepsMax: [],
   pausedKeysMax: [1],

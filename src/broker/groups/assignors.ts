@@ -13,7 +13,7 @@ export interface Subscriber {
 }
 
 /** Gives each partition of the subscribed topics to one subscriber. The result has the order of the members. */
-type Assignor = (members: readonly Subscriber[], roundsMax: number) => readonly PartitionSet[];
+type Assignor = (members: readonly Subscriber[], stepsMax: number) => readonly PartitionSet[];
 
 /** The assignors, by the names that clients ask for. */
 export const ASSIGNORS = { uniform, range } satisfies Record<string, Assignor>;
@@ -23,9 +23,6 @@ export type AssignorName = keyof typeof ASSIGNORS;
 
 /** Whether an assignor has this name. */
 export const isAssignor = (name: string): name is AssignorName => Object.hasOwn(ASSIGNORS, name);
-
-/** The work of one round, in claims that are levelled. A small group makes many passes in it, and a large one a part of one. */
-const ROUND_CLAIMS = 20_000;
 
 interface Seat {
   readonly index: number;
@@ -92,16 +89,12 @@ function range(members: readonly Subscriber[]): readonly PartitionSet[] {
  * Evens out the numbers of partitions over all topics, and otherwise leaves each partition where it is. It settles the numbers
  * first, so that no partition moves twice.
  */
-function uniform(members: readonly Subscriber[], roundsMax: number): readonly PartitionSet[] {
+function uniform(members: readonly Subscriber[], stepsMax: number): readonly PartitionSet[] {
   const seats = members.map(seatOf);
   const divisions = divisionsOf(seats);
   divisions.forEach(level);
   // A change in one pool can make another uneven, so this goes on until all are even or the work is used up.
-  for (
-    let i = 0, even = 0, left = roundsMax * ROUND_CLAIMS;
-    even < divisions.length && left > 0;
-    i++
-  ) {
+  for (let i = 0, even = 0, left = stepsMax; even < divisions.length && left > 0; i++) {
     const division = divisions[i % divisions.length] as Division;
     even = level(division) ? 1 : even + 1;
     left -= division.claims.length;
@@ -139,29 +132,36 @@ function setQuota(claim: Claim, quota: number): void {
   claim.quota = quota;
 }
 
+const elsewhere = ({ seat, quota }: Claim): number => seat.load - quota;
+
+/** The remainder of a pool stays where it is, or else returns to where it was. */
+const rank = (claim: Claim, mean: number): number =>
+  (claim.seat.load > mean ? 2 : 0) + (elsewhere(claim) + claim.held > mean ? 1 : 0);
+
 /** Sets the quotas of a pool so that they fill its emptiest members up to the same load. Returns whether one has changed. */
 function level({ partitions, claims }: Division): boolean {
-  const elsewhere = ({ seat, quota }: Claim): number => seat.load - quota;
   // Members that have more than the mean without this pool get none of it. That lowers the mean of the others.
-  let [takers, sum, mean] = [claims, 0, 0];
-  for (let count = 0; count !== takers.length; ) {
-    count = takers.length;
-    sum = takers.reduce((all, claim) => all + elsewhere(claim), partitions.length);
-    mean = Math.floor(sum / count);
-    takers = takers.filter((claim) => elsewhere(claim) <= mean);
-  }
-  // The remainder stays where it is, or else returns to where it was.
-  const rank = (claim: Claim): number =>
-    2 * Number(claim.seat.load > mean) + Number(elsewhere(claim) + claim.held > mean);
-  const fuller = new Set<Claim>();
-  for (const wanted of [3, 2, 1, 0])
-    for (const claim of takers) {
-      if (fuller.size === sum % takers.length) break;
-      if (rank(claim) === wanted) fuller.add(claim);
+  let [takers, sum, mean] = [0, 0, 2 ** 30];
+  for (let before = -1; before !== takers; mean = Math.floor(sum / takers)) {
+    before = takers;
+    takers = 0;
+    sum = partitions.length;
+    for (const claim of claims) {
+      if (elsewhere(claim) > mean) continue;
+      takers += 1;
+      sum += elsewhere(claim);
     }
+  }
+  // How much of the remainder is left for each rank after the higher ones.
+  const extras = new Int32Array(4).fill(sum % takers);
+  for (const claim of claims)
+    if (elsewhere(claim) <= mean)
+      for (let lower = rank(claim, mean) - 1; lower >= 0; lower--) (extras[lower] as number)--;
   let hasChanged = false;
   for (const claim of claims) {
-    const quota = Math.max(0, mean - elsewhere(claim)) + Number(fuller.has(claim));
+    const room = mean - elsewhere(claim);
+    const quota =
+      Math.max(0, room) + (room >= 0 && (extras[rank(claim, mean)] as number)-- > 0 ? 1 : 0);
     hasChanged ||= quota !== claim.quota;
     setQuota(claim, quota);
   }

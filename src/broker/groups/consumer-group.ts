@@ -64,7 +64,7 @@ export type ConsumerTuning = ClassicTuning &
     | "consumerBeatMs"
     | "consumerHurriedBeatMs"
     | "assignedItemsPerMs"
-    | "assignRoundsMax"
+    | "assignStepsMax"
     | "patternStepsMax"
   >;
 
@@ -248,9 +248,10 @@ export class ConsumerGroup {
       return succeed({ epoch: beat.epoch, intervalMs: 0 });
     }
     // Names that cannot fit are refused before they are sorted and encoded.
-    const fit = (names: readonly string[] = []): boolean =>
+    const areShort = (names: readonly string[] = []): boolean =>
       names.reduce((sum, { length }) => sum + length, 0) <= this.#tuning.memberBytesMax;
-    if (!fit(beat.names) && !fit([...new Set(beat.names)])) return fail("messageTooLarge");
+    if (!areShort(beat.names) && !areShort([...new Set(beat.names)]))
+      return fail("messageTooLarge");
     const { statement, searchedId, isSearching } = this.#search(beat, old, allowance);
     const limit = roster.limitError(statement, old, allowance.hasRoom);
     if (limit !== undefined) return fail(limit);
@@ -381,7 +382,7 @@ export class ConsumerGroup {
         topics: [...topics].map((name) => readable.get(name)).filter((one) => one !== undefined),
         target: holding.target,
       })),
-      this.#tuning.assignRoundsMax,
+      this.#tuning.assignStepsMax,
     );
     Object.assign(head, { targetEpoch: head.epoch, topicsSum });
     this.#account.rebalanced();

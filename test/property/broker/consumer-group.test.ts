@@ -24,7 +24,7 @@ const LONG_MS = 1e9;
 const SEEDS = Array.from({ length: 150 }, (_, i) => i + 1);
 
 const uniform = (members: readonly Subscriber[]) =>
-  ASSIGNORS.uniform(members, BROKER_TUNING.assignRoundsMax);
+  ASSIGNORS.uniform(members, BROKER_TUNING.assignStepsMax);
 
 class Client {
   memberId = "";
@@ -265,20 +265,20 @@ test("uniform halves 76,800 partitions beside 998 members that can take none of 
 
 test("uniform spreads each topic, and assigns everything even without work left to even out", () => {
   const topics = [1, 2].map((id) => ({ id, name: `t${id}`, partitions: 12 }));
-  const counts = (lists: (typeof topics)[], roundsMax: number) =>
+  const counts = (lists: (typeof topics)[], stepsMax: number) =>
     ASSIGNORS.uniform(
       lists.map((topics, i) => ({ name: `m${i}`, topics, target: NO_PARTITIONS })),
-      roundsMax,
+      stepsMax,
     ).map((target) => byTopic(target).map(([, { length }]) => length));
   expect(counts([topics, topics], 0).flat()).toEqual([6, 6, 6, 6]);
   const chain = [topics.slice(0, 1), topics, topics.slice(1)];
   expect(counts(chain, 0)).toEqual([[6], [6, 3], [9]]);
   expect(
-    counts(chain, 1)
+    counts(chain, 20_000)
       .flat(2)
       .reduce((sum, count) => sum + count),
   ).toBe(24);
-  expect(counts(chain, 1)[0]?.[0]).toBeGreaterThan(6);
+  expect(counts(chain, 20_000)[0]?.[0]).toBeGreaterThan(6);
 });
 
 function join(world: World, memberId: string, subscription: object) {

@@ -44,6 +44,8 @@ const MEMBER_FIXED_BYTES = 1024;
 const ITEM_FIXED_BYTES = 48;
 /** More than a holding without partitions takes in the log. */
 const HOLDING_FIXED_BYTES = 160;
+/** More than a partition adds to that, even as the only one of its topic. */
+const HOLDING_PARTITION_BYTES = 24;
 
 const topicsOf = ({ names, matched }: Statement): ReadonlySet<string> =>
   new Set([...names, ...matched]);
@@ -94,8 +96,9 @@ export class ConsumerRoster {
 
   /** Whether a set of partitions may be a target. A stored holding has three such sets. */
   fits(target: PartitionSet): boolean {
-    const bytes = encodeHolding({ ...NO_HOLDING, target }).length;
-    return 3 * bytes <= this.#tuning.memberBytesMax + HOLDING_FIXED_BYTES;
+    const bytesMax = (this.#tuning.memberBytesMax + HOLDING_FIXED_BYTES) / 3;
+    if (HOLDING_FIXED_BYTES + HOLDING_PARTITION_BYTES * target.size <= bytesMax) return true;
+    return encodeHolding({ ...NO_HOLDING, target }).length <= bytesMax;
   }
 
   /** Why the limits forbid a statement of a new member, or one in the place of `old`. */

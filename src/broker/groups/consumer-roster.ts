@@ -45,7 +45,7 @@ const ITEM_FIXED_BYTES = 48;
 /** More than a holding without partitions takes in the log. */
 const HOLDING_FIXED_BYTES = 160;
 /** More than a partition adds to that, even as the only one of its topic. */
-const HOLDING_PARTITION_BYTES = 24;
+const PARTITION_FIXED_BYTES = 24;
 
 const topicsOf = ({ names, matched }: Statement): ReadonlySet<string> =>
   new Set([...names, ...matched]);
@@ -97,7 +97,7 @@ export class ConsumerRoster {
   /** Whether a set of partitions may be a target. A stored holding has three such sets. */
   fits(target: PartitionSet): boolean {
     const bytesMax = (this.#tuning.memberBytesMax + HOLDING_FIXED_BYTES) / 3;
-    if (HOLDING_FIXED_BYTES + HOLDING_PARTITION_BYTES * target.size <= bytesMax) return true;
+    if (HOLDING_FIXED_BYTES + PARTITION_FIXED_BYTES * target.size <= bytesMax) return true;
     return encodeHolding({ ...NO_HOLDING, target }).length <= bytesMax;
   }
 

@@ -75,14 +75,16 @@ function withQuickPasses(plan: ClusterPlan): ClusterPlan {
 /** Limits that the clients reach, with memory pages in proportion, and clients that fill the key-value store. */
 function withLimits(plan: ClusterPlan, prng: Prng): ClusterPlan {
   const pick = picker(prng);
+  // The topics of schedules and hooks must leave room for one with plain records.
+  const others = (plan.features.schedules ? 2 : 0) + (plan.features.hooks ? 2 : 0);
   const pages = { pageBytes: KIB, sharedSlotBytesMax: pick([64, 256]), deadlinesCapacityMin: 1 };
   return {
     ...plan,
     tuning: { ...plan.tuning, kv: { ...plan.tuning.kv, ...pages } },
     brokerLimits: {
       ...plan.brokerLimits,
-      topicsMax: pick([6, 100]),
-      partitionsMax: pick([16, 1000]),
+      topicsMax: pick([6 + others, 100]),
+      partitionsMax: pick([16 + 2 * others, 1000]),
       groupsMax: pick([12, 1000]),
       waitingMax: pick([8, 1000]),
       keysMax: pick([100, 1000, 1000]),

@@ -124,6 +124,10 @@ export const PARSERS: readonly Request[] = [
   transacting("small numbers", "0"),
   transacting("long decimals", "1.2345678901234567891e-9", 413),
   transacting("nested lists", NESTED),
+  query(
+    "a long string in nested lists",
+    among(`${"[".repeat(180)}"€${"x".repeat(990_000)}"${"]".repeat(180)}`),
+  ),
   query("small numbers", among("0")),
   query("long decimals", among("1.2345678901234567891e-99")),
   query("long rows of zeros", among(`1.${"0".repeat(990)}e-99`)),

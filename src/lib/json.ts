@@ -105,9 +105,15 @@ export function writeExactJson(value: Json): string {
   if (typeof value === "bigint") return value.toString();
   if (value instanceof Decimal) return value.json;
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(writeExactJson).join(",")}]`;
-  const entries = Object.entries(value).filter(([, item]) => item !== undefined);
-  return `{${entries.map(([key, item]) => `${JSON.stringify(key)}:${writeExactJson(item)}`).join(",")}}`;
+  // Concatenation is lazy. `join` would copy a long string again at each level of nesting.
+  let text = "";
+  if (Array.isArray(value)) {
+    for (const item of value) text += `${text && ","}${writeExactJson(item) ?? "null"}`;
+    return `[${text}]`;
+  }
+  for (const [key, item] of Object.entries(value))
+    if (item !== undefined) text += `${text && ","}${JSON.stringify(key)}:${writeExactJson(item)}`;
+  return `{${text}}`;
 }
 
 const QUOTE = 34;

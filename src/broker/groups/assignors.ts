@@ -92,15 +92,24 @@ function range(members: readonly Subscriber[]): readonly PartitionSet[] {
 function uniform(members: readonly Subscriber[], stepsMax: number): readonly PartitionSet[] {
   const seats = members.map(seatOf);
   const divisions = divisionsOf(seats);
-  divisions.forEach(level);
+  const passSteps = divisions.reduce((sum, { claims }) => sum + claims.length, 0);
+  if (divisions.length > 1 && passSteps < stepsMax) lower(seats, divisions, stepsMax / passSteps);
+  for (const division of divisions) level(division, 0);
   // A change in one pool can make another uneven, so this goes on until all are even or the work is used up.
   for (let i = 0, even = 0, left = stepsMax; even < divisions.length && left > 0; i++) {
     const division = divisions[i % divisions.length] as Division;
-    even = level(division) ? 1 : even + 1;
+    even = level(division, 0) ? 1 : even + 1;
     left -= division.claims.length;
   }
   divisions.forEach(deal);
   return seats.map(({ given }) => given);
+}
+
+/** Lets the fullest members give first. Otherwise one pool fills a new member, and old members even that out among themselves. */
+function lower(seats: readonly Seat[], divisions: readonly Division[], passes: number): void {
+  const top = Math.max(...seats.map(({ load }) => load));
+  for (let kept = top; kept > 0; kept -= Math.ceil(top / passes))
+    for (const division of divisions) level(division, kept);
 }
 
 /** The pools as the last assignment has divided them. Those with the least choice of members come first. */
@@ -138,8 +147,13 @@ const elsewhere = ({ seat, quota }: Claim): number => seat.load - quota;
 const rank = (claim: Claim, mean: number): number =>
   (claim.seat.load > mean ? 2 : 0) + (elsewhere(claim) + claim.held > mean ? 1 : 0);
 
-/** Sets the quotas of a pool so that they fill its emptiest members up to the same load. Returns whether one has changed. */
-function level({ partitions, claims }: Division): boolean {
+/**
+ * Sets the quotas of a pool so that they fill its emptiest members up to the same load. Returns whether one has changed.
+ * @param kept No member gives so much that its load falls below this.
+ */
+function level({ partitions, claims }: Division, kept: number): boolean {
+  const least = (claim: Claim): number =>
+    Math.max(elsewhere(claim), Math.min(claim.seat.load, kept));
   // Members that have more than the mean without this pool get none of it. That lowers the mean of the others.
   let [takers, sum, mean] = [0, 0, 2 ** 30];
   for (let before = -1; before !== takers; mean = Math.floor(sum / takers)) {
@@ -147,21 +161,20 @@ function level({ partitions, claims }: Division): boolean {
     takers = 0;
     sum = partitions.length;
     for (const claim of claims) {
-      if (elsewhere(claim) > mean) continue;
-      takers += 1;
       sum += elsewhere(claim);
+      if (least(claim) > mean) sum -= least(claim);
+      else takers += 1;
     }
   }
   // How much of the remainder is left for each rank after the higher ones.
   const extras = new Int32Array(4).fill(sum % takers);
   for (const claim of claims)
-    if (elsewhere(claim) <= mean)
+    if (least(claim) <= mean)
       for (let lower = rank(claim, mean) - 1; lower >= 0; lower--) (extras[lower] as number)--;
   let hasChanged = false;
   for (const claim of claims) {
-    const room = mean - elsewhere(claim);
-    const quota =
-      Math.max(0, room) + (room >= 0 && (extras[rank(claim, mean)] as number)-- > 0 ? 1 : 0);
+    const isFuller = least(claim) <= mean && (extras[rank(claim, mean)] as number)-- > 0;
+    const quota = Math.max(mean, least(claim)) - elsewhere(claim) + (isFuller ? 1 : 0);
     hasChanged ||= quota !== claim.quota;
     setQuota(claim, quota);
   }

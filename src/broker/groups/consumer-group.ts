@@ -91,6 +91,9 @@ export class ConsumerGroup {
   readonly #roster: ConsumerRoster;
   #head: Head = { epoch: 0, targetEpoch: 0, topicsSum: 0, generation: 0 };
   #pauseEndMs = 0;
+  /** Members that have yet to find a new match of their pattern. The assignment waits for their heartbeats until `#awareMs`. */
+  readonly #unaware = new Set<string>();
+  #awareMs = 0;
 
   /** @param changed Called whenever `image` may change. */
   constructor(tuning: ConsumerTuning, account: Account, catalog: Catalog, changed: () => void) {
@@ -257,7 +260,8 @@ export class ConsumerGroup {
     if (limit !== undefined) return fail(limit);
     const member = this.#seat(beat.memberId, statement, old);
     Object.assign(member, { searchedId, allowance });
-    if (old !== undefined && member !== old) this.#shareMatches(member, old);
+    this.#unaware.delete(member.memberId);
+    if (old !== undefined && member !== old) this.#shareMatches(member, old, nowMs);
     if (!this.#advance(member, owned, beat.epoch, nowMs)) return fail("groupMaxSizeReached");
     const { epoch, assigned } = member.holding;
     // A client sends all fields after an error, so it may have missed an answer.
@@ -317,7 +321,8 @@ export class ConsumerGroup {
   }
 
   /** Gives new matches to the other members with the pattern too. The finder would otherwise get all partitions, and revoke most. */
-  #shareMatches({ statement: { pattern, matched } }: Member, old: Member): void {
+  #shareMatches({ statement: { pattern, matched } }: Member, old: Member, nowMs: number): void {
+    if (this.#unaware.size === 0) this.#awareMs = nowMs + 2 * this.#tuning.consumerBeatMs;
     const found = matched.filter((name) => !old.topics.has(name));
     const foundBytes = JSON.stringify(found).length;
     // A heartbeat rewrites less for others than one member may state. The rest find their matches themselves.
@@ -325,7 +330,10 @@ export class ConsumerGroup {
     for (const other of found.length > 0 ? this.#roster.all() : []) {
       if (other.statement.pattern !== pattern) continue;
       leftBytes -= other.row.length + foundBytes;
-      if (leftBytes < 0) return;
+      if (leftBytes < 0) {
+        if (!other.topics.has(found[0] ?? "")) this.#unaware.add(other.memberId);
+        continue;
+      }
       const added = found.filter(
         (name) => !other.topics.has(name) && other.allowance?.mayMatch(name),
       );
@@ -361,7 +369,8 @@ export class ConsumerGroup {
 
   /** Computes the targets, if the members or their topics have changed. */
   #assign(nowMs: number): void {
-    if (nowMs < this.#pauseEndMs) return;
+    if (nowMs < this.#pauseEndMs || (this.#unaware.size > 0 && nowMs < this.#awareMs)) return;
+    this.#unaware.clear();
     const [head, roster] = [this.#head, this.#roster];
     const readable = new Map<string, ReadableTopic>();
     let [topicsSum, items] = [0, 0];

@@ -5,7 +5,7 @@
 //   assignment     version i16 | count i32 | count × (topic | count i32 | count × partition i32) | …
 //   topic          length i16 | UTF-8
 
-import { decodeText, viewOf } from "../../lib/bytes.ts";
+import { decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
 
 /** The protocol type of consumers. Kafka Connect and schema registries form groups of other types. */
 export const CONSUMER_TYPE = "consumer";
@@ -17,8 +17,8 @@ export function subscribedTopics(subscription: Uint8Array): readonly string[] | 
 
 /** The partitions of a topic in an assignment, in ascending order. Empty if the bytes are not an assignment. */
 export function assignedPartitions(assignment: Uint8Array, name: string): readonly number[] {
-  return (assignedTopics(assignment) ?? [])
-    .flatMap(({ topic, partitions }) => (topic === name ? partitions : []))
+  return (topicsOf(assignment, true, 2, encodeText(name))?.topics ?? [])
+    .flatMap(({ partitions }) => partitions)
     .filter((partition) => partition >= 0)
     .sort((left, right) => left - right);
 }
@@ -59,10 +59,12 @@ export function encodeAssignment(topics: readonly NamedPartitions[]): Uint8Array
   return bytes;
 }
 
+/** @param only The one name to decode. A listing reads the assignments of all members, so it skips the others. */
 function topicsOf(
   bytes: Uint8Array,
   hasPartitions: boolean,
   from = 2,
+  only?: Uint8Array,
 ): { readonly topics: readonly NamedPartitions[]; readonly end: number } | undefined {
   const view = viewOf(bytes);
   let at = from;
@@ -76,16 +78,25 @@ function topicsOf(
   const topics = [];
   const total = count(4, 2);
   if (total < 0) return undefined;
-  while (topics.length < total) {
+  for (let read = 0; read < total; read++) {
     const length = count(2, 1);
     if (length <= 0) return undefined;
-    const topic = decodeText(bytes.subarray(at, at + length));
+    const start = at;
     at += length;
-    const partitions: number[] = [];
     const numbers = hasPartitions ? count(4, 4) : 0;
     if (numbers < 0) return undefined;
+    if (only !== undefined && (only.length !== length || !isAt(bytes, start, only))) {
+      at += 4 * numbers;
+      continue;
+    }
+    const partitions: number[] = [];
     for (; partitions.length < numbers; at += 4) partitions.push(view.getInt32(at));
-    topics.push({ topic, partitions });
+    topics.push({ topic: decodeText(bytes.subarray(start, start + length)), partitions });
   }
   return { topics, end: at };
+}
+
+function isAt(bytes: Uint8Array, start: number, wanted: Uint8Array): boolean {
+  for (let i = 0; i < wanted.length; i++) if (bytes[start + i] !== wanted[i]) return false;
+  return true;
 }

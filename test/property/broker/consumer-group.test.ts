@@ -5,7 +5,11 @@ import { ASSIGNORS, type Subscriber } from "../../../src/broker/groups/assignors
 import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
 import type { Caller } from "../../../src/broker/groups/classic-protocol.ts";
 import { numberedPartitions } from "../../../src/broker/groups/consumer-member.ts";
-import { assignedTopics, encodeAssignment } from "../../../src/broker/groups/consumer-protocol.ts";
+import {
+  assignedPartitions,
+  assignedTopics,
+  encodeAssignment,
+} from "../../../src/broker/groups/consumer-protocol.ts";
 import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
 import {
   byTopic,
@@ -299,6 +303,37 @@ test("a heartbeat shares a limited number of matches, and the other members find
   expect(readers()).toBeWithin(2, 51);
   for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });
   expect(readers()).toBe(100);
+});
+
+test("a new topic goes to all members of a large pattern, although they find it one by one", () => {
+  const world = new World();
+  const create = (name: string, partitions: number) =>
+    world.topics.push({ id: world.topics.length + 1, name, partitions });
+  const beatAll = () => {
+    for (let i = 0; i < 120; i++, world.nowMs += 100)
+      join(world, `m${i % 40}`, { pattern: "t.*", owned: [] });
+  };
+  for (let i = 0; i < 80; i++) create(`${i}`.padStart(249, "t"), 1);
+  beatAll();
+  create("t-new", 120);
+  beatAll();
+  const members = world.coordinator.group("g")?.members() ?? [];
+  expect(members.map(({ assignment }) => assignedPartitions(assignment, "t-new").length)).toEqual(
+    Array(40).fill(3),
+  );
+});
+
+test("uniform moves only the share of a new member among differing subscriptions", () => {
+  const topics = [48, 24, 12].map((partitions, id) => ({ id, name: "abc"[id]!, partitions }));
+  let [members, moved]: [Subscriber[], number] = [[], 0];
+  for (const names of ["ac", "abc", "a", "abc"]) {
+    const own = topics.filter(({ name }) => names.includes(name));
+    members.push({ name: `m${members.length}`, topics: own, target: NO_PARTITIONS });
+    const targets = uniform(members);
+    moved = members.reduce((sum, { target }, i) => sum + target.difference(targets[i]!).size, 0);
+    members = members.map((one, i) => ({ ...one, target: targets[i]! }));
+  }
+  expect([moved, ...members.map(({ target }) => target.size)]).toEqual([21, 21, 21, 21, 21]);
 });
 
 test("names of missing topics count for the pause between two assignments", () => {

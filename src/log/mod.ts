@@ -31,6 +31,7 @@ export {
   type FileErrorKind,
   type Files,
 } from "./disk.ts";
+export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";
 export { dataFormat } from "./format/files.ts";
 export { type HardState, META_FILE, RESTORE_FOLDER } from "./format/metadata.ts";

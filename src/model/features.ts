@@ -67,4 +67,4 @@ export const FEATURE = {
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
-export const FEATURE_LEVEL = 4;
+export const FEATURE_LEVEL = 5;

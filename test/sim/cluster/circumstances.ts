@@ -12,13 +12,14 @@ import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
 
 const KIB = 1024;
-/** The feature levels before and after an upgrade. Releases have the levels 0, 2 and 3. */
+/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3 and 4. */
 const UPGRADES = [
   { from: 0, to: FEATURE_LEVEL },
   { from: 2, to: 3 },
   { from: 2, to: FEATURE_LEVEL },
   { from: 3, to: FEATURE_LEVEL },
-  { from: 3, to: FEATURE_LEVEL },
+  { from: 4, to: FEATURE_LEVEL },
+  { from: 4, to: FEATURE_LEVEL },
 ];
 
 /** Draws the complete plan of a seed. */

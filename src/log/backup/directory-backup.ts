@@ -3,6 +3,7 @@
 
 import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
+import { extentOf } from "../format/extents.ts";
 import { backupFormat, fileName } from "../format/files.ts";
 import { endOf, missingFiles, readManifest } from "../format/manifest.ts";
 import {
@@ -13,15 +14,9 @@ import {
   readWhole,
   STATE_FILE,
 } from "../format/metadata.ts";
-import {
-  CHAIN_START,
-  type ChainEnd,
-  decodeSegmentHeader,
-  SEGMENT_DATA_START,
-  type SegmentHeader,
-} from "../format/segment.ts";
-import { findMarks, scanSegment } from "../format/segment-scan.ts";
-import { checkSizes, findUnsealed } from "../format/unsealed.ts";
+import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
+import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
+import { checkSizes, findUnsealed, type UnsealedSegments } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { readAround } from "../repair/salvage.ts";
 import { cutAfter, type LeftOut } from "./cut.ts";
@@ -93,7 +88,11 @@ function headOf(files: Files): BackupHead {
   let term = compacted.term;
   for (const segment of manifest.segments) {
     const { sequence, firstIndex, validBytes, isDerived } = segment;
-    const { salt } = headerOf(files, sequence);
+    const header = readSegmentHeader(files, fileName(sequence, "log"));
+    // A segment file whose preallocation was interrupted contains no log entries.
+    if (typeof header === "string" && header !== "empty")
+      throw corrupt(`Cannot read ${fileName(sequence, "log")}: ${header}`);
+    const salt = typeof header === "string" ? 0 : header.salt;
     // The first segment without an index, and all later ones, are backed up as open (still being written).
     if (isDerived && open.length === 0) {
       segments.push({ ...segment, salt });
@@ -135,7 +134,7 @@ function headOf(files: Files): BackupHead {
 /** Reads the unsealed segments up to the first invalid data. Throws `FatalError` if a log entry after that point had been synced. */
 function scanTail(
   files: Files,
-  segments: readonly SegmentHeader[],
+  segments: UnsealedSegments["open"],
   sealedEnd: ChainEnd,
   commitIndex: number,
 ): { readonly parts: readonly OpenPart[]; readonly end: ChainEnd } {
@@ -144,9 +143,9 @@ function scanTail(
   let end = sealedEnd;
   let syncedIndex = commitIndex;
   let fault: string | undefined;
-  for (const { sequence, salt, fileBytes } of segments) {
-    const name = fileName(sequence, "log");
-    const range = { name, salt, from: SEGMENT_DATA_START, end: fileBytes };
+  for (const file of segments) {
+    const { name, sequence, salt } = file;
+    const range = { name, salt, from: SEGMENT_DATA_START, ...extentOf(files, file, segments) };
     if (fault === undefined) {
       const result = scanSegment(files, name, { ...range, chain: end }, () => undefined);
       if (result.entries > 0)
@@ -162,17 +161,4 @@ function scanTail(
       `Cannot read ${fault ?? "the log: it ends early"}, after index ${end.index}, but index ${syncedIndex} was durable`,
     );
   return { parts, end };
-}
-
-function headerOf(
-  files: Files,
-  sequence: number,
-): { readonly salt: number; readonly fileBytes: number } {
-  const name = fileName(sequence, "log");
-  const bytes = new Uint8Array(SEGMENT_DATA_START);
-  const header = decodeSegmentHeader(bytes.subarray(0, files.read(name, 0, bytes)));
-  // A segment file whose preallocation was interrupted contains no log entries.
-  if (header === "empty") return { salt: 0, fileBytes: SEGMENT_DATA_START };
-  if (typeof header === "string") throw corrupt(`Cannot read ${name}: ${header}`);
-  return header;
 }

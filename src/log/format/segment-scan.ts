@@ -21,6 +21,7 @@ import {
   readEntryHeader,
   readFrame,
   SEGMENT_DATA_START,
+  type SegmentHeader,
   verifyEntry,
   type WriteFrame,
 } from "./segment.ts";
@@ -241,8 +242,7 @@ export function verifySegment(
   visit: EntryVisitor = () => undefined,
 ): ChainEnd {
   const name = fileName(job.sequence, "log");
-  const head = new Uint8Array(SEGMENT_DATA_START);
-  const header = decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
+  const header = readSegmentHeader(files, name);
   // Report a damaged segment header too: the entries are readable without it, but the next startup needs it.
   if (typeof header === "string") throw damaged(`Cannot read ${name}: ${header}`);
   const scan = { salt: job.salt, from: SEGMENT_DATA_START, end: job.validBytes, chain: job.chain };
@@ -256,6 +256,12 @@ export function verifySegment(
     );
   }
   return result.chain;
+}
+
+/** Reads the header of a segment file, or returns the reason why it has no valid one. */
+export function readSegmentHeader(files: ReadableFiles, name: string): SegmentHeader | string {
+  const head = new Uint8Array(SEGMENT_DATA_START);
+  return decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
 }
 
 /** Whether `[from, end)` of a file contains only zeros. */

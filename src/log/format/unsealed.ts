@@ -3,15 +3,15 @@
 
 import type { Files } from "../disk.ts";
 import { corrupt } from "./damage.ts";
-import { fileName, parseFileName } from "./files.ts";
+import { extentOf, type SegmentFile, segmentFiles } from "./extents.ts";
 import type { Manifest } from "./manifest.ts";
-import { decodeSegmentHeader, SEGMENT_DATA_START, type SegmentHeader } from "./segment.ts";
-import { isZeroFrom } from "./segment-scan.ts";
+import type { SegmentHeader } from "./segment.ts";
+import { isZeroFrom, readSegmentHeader } from "./segment-scan.ts";
 
 /** The segment files that the manifest does not list as sealed. */
 export interface UnsealedSegments {
   /** The unsealed segments, in log order: full ones without an index, the active one, and the preallocated next one. */
-  readonly open: SegmentHeader[];
+  readonly open: (SegmentHeader & SegmentFile)[];
   /** Names of segment files that contain only zeros: their preallocation was interrupted before the header was written. */
   readonly empty: string[];
   /** Names of segment files that another file has replaced, or that belong to another log. */
@@ -24,37 +24,29 @@ export function findUnsealed(
   manifest: Manifest,
   clusterId: string,
 ): UnsealedSegments {
-  const known = new Set([
-    ...manifest.segments.map(({ sequence }) => sequence),
-    ...manifest.incoming,
-  ]);
-  const found: UnsealedSegments = { open: [], empty: [], foreign: [] };
-  for (const name of files.list().sort()) {
-    const parsed = parseFileName(name);
-    if (parsed?.kind !== "log" || known.has(parsed.sequence)) continue;
-    // A replaced segment is not read: it may have been replaced because it is damaged.
-    if (parsed.sequence < manifest.openFrom) {
-      found.foreign.push(name);
-      continue;
-    }
-    const head = new Uint8Array(SEGMENT_DATA_START);
-    const header = decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
+  const { open, replaced } = segmentFiles(files, manifest);
+  // A replaced segment is not read: it may have been replaced because it is damaged.
+  const found: UnsealedSegments = {
+    open: [],
+    empty: [],
+    foreign: replaced.map(({ name }) => name),
+  };
+  for (const { name, sequence } of open) {
+    const header = readSegmentHeader(files, name);
     if (typeof header === "string") {
       if (!isZeroFrom(files, name, 0, files.size(name) ?? 0))
         throw corrupt(`Cannot read ${name}: ${header}`);
       found.empty.push(name);
-    } else if (header.clusterId === clusterId && header.sequence === parsed.sequence)
-      found.open.push(header);
+    } else if (header.clusterId === clusterId && header.sequence === sequence)
+      found.open.push({ ...header, name });
     else found.foreign.push(name);
   }
   return found;
 }
 
-/** Throws `FatalError` if an unsealed segment is an incomplete copy: a segment has its full size before its first write. */
-export function checkSizes(files: Files, open: readonly SegmentHeader[]): void {
-  for (const { sequence, fileBytes } of open) {
-    const name = fileName(sequence, "log");
-    if ((files.size(name) ?? 0) < fileBytes)
-      throw corrupt(`Cannot find all of ${name}: it was created with ${fileBytes} bytes`);
-  }
+/** Throws `FatalError` if an unsealed segment is an incomplete copy. */
+export function checkSizes(files: Files, open: UnsealedSegments["open"]): void {
+  for (const file of open.filter(({ name, fileBytes }) => (files.size(name) ?? 0) < fileBytes))
+    if (extentOf(files, file, open).missingBytes > 0)
+      throw corrupt(`Cannot find all of ${file.name}: it was created with ${file.fileBytes} bytes`);
 }

@@ -3,10 +3,11 @@
 
 import { RecordCursor } from "../../model/record.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
-import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { scanArchive } from "../format/archive.ts";
+import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import { endOf, type Manifest, missingFiles } from "../format/manifest.ts";
+import { endOf, type Manifest, manifestOf, missingFiles } from "../format/manifest.ts";
 import {
   decodeChecked,
   MANIFEST_FILE,
@@ -20,16 +21,14 @@ import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
-  decodeSegmentHeader,
   ENTRY_HEADER_BYTES,
   SEGMENT_DATA_START,
-  type SegmentHeader,
 } from "../format/segment.ts";
-import { findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
+import { findMarks, isZeroFrom, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
-import { readAround } from "../repair/salvage.ts";
+import { withFiller } from "../repair/salvage.ts";
 import { verifyBase } from "../state/state-file.ts";
 import { type TopicReport, TopicTally } from "./topics.ts";
 import { startProblems } from "./trial-start.ts";
@@ -111,7 +110,7 @@ export function inspectLog(directory: Files): DirectoryReport {
     return value;
   };
   const meta = checked(META_FILE) as Meta | undefined;
-  const manifest = checked(MANIFEST_FILE) as Manifest | undefined;
+  const manifest = checked(MANIFEST_FILE) === undefined ? undefined : manifestOf(files);
   const stateBytes = readWhole(files, STATE_FILE);
   const state = stateBytes && readState(stateBytes)?.state;
   if (state === undefined) problems.push(`${STATE_FILE} is missing or damaged`);
@@ -183,14 +182,13 @@ function segmentsOf(
   readonly syncedIndex: number;
 } {
   const segments: SegmentReport[] = [];
-  const readable: ReadableFiles = {
-    size: (name) => files.size(name),
-    read: (name, position, into) => readAround(files, name, position, into),
-  };
+  const readable = withFiller(files);
   let chain = CHAIN_START;
   let syncedIndex = 0;
-  for (const name of inOrder(files, manifest)) {
-    const header = headerOrFault(files, name);
+  const { sealed: listed, replaced, open } = segmentFiles(files, manifest);
+  for (const file of [...listed, ...replaced, ...open]) {
+    const { name, sealed } = file;
+    const header = readSegmentHeader(readable, name);
     const empty = {
       name,
       firstIndex: 0,
@@ -201,8 +199,7 @@ function segmentsOf(
       syncedIndex: 0,
     };
     const size = files.size(name) ?? 0;
-    const sealed = manifest?.segments.find((segment) => fileName(segment.sequence, "log") === name);
-    if (isReplaced(name, manifest)) {
+    if (replaced.includes(file)) {
       // Another file has replaced this segment, so damage in it does not matter. The next start moves it to `quarantine/`.
       segments.push({ ...empty, state: "replaced", fault: undefined });
       continue;
@@ -218,8 +215,8 @@ function segmentsOf(
       problems.push(`${name}: ${header}`);
       continue;
     }
-    const end = sealed?.validBytes ?? size;
-    if (sealed === undefined && size < header.fileBytes)
+    const { end, missingBytes } = extentOf(readable, file, open);
+    if (sealed === undefined && missingBytes > 0)
       problems.push(`${name} has ${size} bytes, but was created with ${header.fileBytes}`);
     let records = 0;
     const compacted = manifest?.compacted ?? CHAIN_START;
@@ -336,30 +333,3 @@ const shareIn = (
   floorOf: (key: number) => number,
 ): LiveShare =>
   shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf);
-
-/** Reads the header of a segment file, or returns the reason why it has no valid header. */
-function headerOrFault(files: Files, name: string): SegmentHeader | string {
-  const head = new Uint8Array(SEGMENT_DATA_START);
-  try {
-    return decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
-  } catch (error) {
-    if (isUnreadable(error)) return error.message;
-    throw error;
-  }
-}
-
-/** Whether another file has taken the place of a segment. */
-const isReplaced = (name: string, manifest: Manifest | undefined): boolean =>
-  manifest !== undefined &&
-  (parseFileName(name)?.sequence ?? manifest.openFrom) < manifest.openFrom &&
-  !manifest.segments.some(({ sequence }) => fileName(sequence, "log") === name);
-
-/** Lists the segment files in log order. A repaired segment takes the place of the damaged one, although its sequence number is higher. */
-function inOrder(files: Files, manifest: Manifest | undefined): readonly string[] {
-  const names = files.list().filter((name) => parseFileName(name)?.kind === "log");
-  const sealed = (manifest?.segments ?? []).map(({ sequence }) => fileName(sequence, "log"));
-  // Files of an unfinished snapshot transfer are not part of the log: the next start removes them.
-  const incoming = (manifest?.incoming ?? []).map((sequence) => fileName(sequence, "log"));
-  const others = names.filter((name) => !sealed.includes(name) && !incoming.includes(name));
-  return [...sealed.filter((name) => names.includes(name)), ...others.sort()];
-}

@@ -522,7 +522,10 @@ class Recovery {
   #finish(tail: Tail, firstSequence: number): RecoveredLog {
     let nextSequence = firstSequence;
     let { spare } = tail;
-    let active = tail.live.pop();
+    // An older manifest does not list a segment that was sealed and truncated. It takes no more writes.
+    const isTruncated = ({ sequence, fileBytes, chain, firstIndex }: LiveSegment): boolean =>
+      chain.index >= firstIndex && (this.#files.size(fileName(sequence, "log")) ?? 0) < fileBytes;
+    let active = tail.live.slice(-1).some(isTruncated) ? undefined : tail.live.pop();
     const sealed = this.#sealed;
     sealed.push(...tail.live);
     if (active === undefined && spare !== undefined) {

@@ -5,11 +5,11 @@ import { FatalError } from "../../lib/fatal.ts";
 import { isAlone } from "../../model/cluster.ts";
 import type { Files } from "../disk.ts";
 import { unusable } from "../format/damage.ts";
+import { headerOf } from "../format/damaged-segment.ts";
 import { dataFormat, parseFileName } from "../format/files.ts";
 import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
 import { type HardState, MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
 import { readMeta, readPromises } from "../recovery/identity.ts";
-import { headerOf } from "./damaged-segment.ts";
 
 /** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */
 interface Metadata {

@@ -7,6 +7,8 @@ import { PlainFiles } from "../compression/plain-files.ts";
 import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { encodeArchiveHeader, indexArchive } from "../format/archive.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
+import { headerOf, saltOf, writtenEnd } from "../format/damaged-segment.ts";
+import { extentOf, segmentFiles } from "../format/extents.ts";
 import { COMPRESSED_FORMAT, fileName, parseFileName } from "../format/files.ts";
 import {
   type ArchiveFile,
@@ -33,11 +35,10 @@ import { mergeBase } from "../state/merge.ts";
 import { StateFileReader, verifyBase } from "../state/state-file.ts";
 import { SalvagedBase } from "./damaged-base.ts";
 import { readMetadata } from "./damaged-metadata.ts";
-import { endBefore, headerOf, saltOf, writtenEnd } from "./damaged-segment.ts";
 import { coverLost, type MakeLost, RECORD_BYTES_MIN } from "./lost-places.ts";
 import { type LostRecords, RepairNotes } from "./notes.ts";
 import { type ArchivePart, lostPart, readPart, type SegmentPart } from "./parts.ts";
-import { readAround } from "./salvage.ts";
+import { withFiller } from "./salvage.ts";
 
 /** What a repair of a damaged data directory would do. */
 export interface RepairPlan {
@@ -93,10 +94,7 @@ class Repair {
 
   constructor(files: PlainFiles, randomSalt: () => number) {
     this.#files = files;
-    this.#readable = {
-      size: (name) => files.size(name),
-      read: (name, position, into) => readAround(files, name, position, into),
-    };
+    this.#readable = withFiller(files);
     this.#randomSalt = randomSalt;
     const read = readMetadata(files, this.#notes.problems);
     const hasCompressed = files.list().some((name) => files.compressedBytes(name) !== undefined);
@@ -242,37 +240,26 @@ class Repair {
     const missing = missingFiles(this.#files, this.#manifest);
     for (const name of missing)
       this.#notes.problems.push(`${name} is missing, although the manifest lists it`);
-    const known = new Set(this.#manifest.segments.map(({ sequence }) => sequence));
-    const sequences = this.#files
-      .list()
-      .map((name) => parseFileName(name))
-      .filter((file) => file?.kind === "log")
-      .map((file) => file?.sequence ?? 0)
-      .filter((sequence) => !known.has(sequence) && sequence >= this.#manifest.openFrom)
-      .sort((left, right) => left - right);
+    const { open } = segmentFiles(this.#files, this.#manifest);
     /** Number of bytes found after the last intact log entry, and an upper bound for the bytes that were written there. */
     let tornBytes = 0;
     let room = 0;
     let newest = 0;
-    for (const [i, sequence] of sequences.entries()) {
-      const name = fileName(sequence, "log");
+    for (const file of open) {
+      const { name, sequence } = file;
       const size = this.#files.size(name) ?? 0;
       const header = headerOf(this.#readable, name);
       // The segment file was copied from another cluster's log. The next start moves it to `quarantine/`.
       if (header !== undefined && header.clusterId !== this.#meta.clusterId) continue;
       const salt = saltOf(this.#readable, name);
-      const next = sequences[i + 1];
-      const end =
-        this.#isManifestLost && salt !== undefined && next !== undefined
-          ? endBefore(this.#readable, { name, salt, chain: this.#end }, fileName(next, "log"))
-          : size;
+      const { end, missingBytes } = extentOf(this.#readable, file, open);
       const found = this.#read(sequence, salt, end, this.#end);
       const writtenTo = writtenEnd(this.#readable, name);
-      const fileBytes = Math.max(size, header?.fileBytes ?? 0);
-      if (size < fileBytes) {
-        this.#notes.problems.push(`${name} is cut off: it has ${size} bytes of ${fileBytes}`);
-        this.#notes.lostBytes += fileBytes - size;
-      }
+      if (missingBytes > 0)
+        this.#notes.problems.push(
+          `${name} is cut off: it has ${size} bytes of ${size + missingBytes}`,
+        );
+      this.#notes.lostBytes += missingBytes;
       if (found === undefined && writtenTo <= SEGMENT_DATA_START) {
         this.#unused.push(name);
         continue;
@@ -308,7 +295,7 @@ class Repair {
     const sizes = this.#files
       .list()
       .filter((name) => parseFileName(name)?.kind === "log")
-      .map((name) => this.#files.size(name) ?? 0);
+      .map((name) => headerOf(this.#readable, name)?.fileBytes ?? this.#files.size(name) ?? 0);
     return sizes.length > 1 ? Math.max(...sizes) : SEGMENT_BYTES;
   }
 

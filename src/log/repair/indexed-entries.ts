@@ -62,7 +62,7 @@ export function indexedFiles(
   names: readonly string[],
 ): ReadonlyMap<string, IndexedFile> {
   try {
-    const { segments, archives, base, openFrom, incoming } = manifestOf(files);
+    const { segments, archives, base } = manifestOf(files);
     const clusterId = readMeta(files)?.clusterId ?? "";
     const derived = segments.filter(({ isDerived }) => isDerived);
     const needed = derived
@@ -73,16 +73,9 @@ export function indexedFiles(
       ...derived.map((file) => ({ ...file, clusterId, name: fileName(file.sequence, "log") })),
       ...archives.map((file) => ({ ...file, clusterId, name: fileName(file.sequence, "archive") })),
     ];
-    const listed = new Set([
-      ...needed,
-      ...indexed.map(({ name }) => name),
-      ...segments.map(({ sequence }) => fileName(sequence, "log")),
-    ]);
-    const isStray = (name: string): boolean => {
-      const file = parseFileName(name);
-      if (file === undefined || file.kind === "index" || listed.has(name)) return false;
-      return file.kind !== "log" || file.sequence < openFrom || incoming.includes(file.sequence);
-    };
+    const listed = new Set([...needed, ...indexed.map(({ name }) => name)]);
+    const isStray = (name: string): boolean =>
+      !listed.has(name) && ["archive", "base", "delta"].includes(parseFileName(name)?.kind ?? "");
     if (names.some(isStray) || needed.some((name) => files.size(name) === undefined))
       return new Map();
     const whole = indexed.filter(({ name, validBytes }) => (files.size(name) ?? 0) >= validBytes);

@@ -4,6 +4,7 @@
 import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import type { ReadableFiles } from "../disk.ts";
+import { headerOf, visitWhole } from "../format/damaged-segment.ts";
 import { fileName } from "../format/files.ts";
 import type { ArchiveFile, SealedSegment } from "../format/manifest.ts";
 import { GrowingIndex, partitionKey, type SegmentIndex } from "../format/offset-index.ts";
@@ -15,7 +16,6 @@ import {
 } from "../format/segment.ts";
 import type { EntryVisitor } from "../format/segment-scan.ts";
 import { DeltaBuilder } from "../state/delta.ts";
-import { headerOf, visitWhole } from "./damaged-segment.ts";
 import type { Gap, RepairNotes } from "./notes.ts";
 
 /** A segment of the repaired log, as the new manifest describes it. */

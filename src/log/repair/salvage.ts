@@ -3,6 +3,7 @@
 
 import { isZero } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
+import { FatalError } from "../../lib/fatal.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { hideAborted } from "../../model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
@@ -13,7 +14,9 @@ import {
   type ReadableFiles,
   UNREADABLE_BYTE,
 } from "../disk.ts";
+import { lastIndexOf, segmentFiles } from "../format/extents.ts";
 import { parseFileName } from "../format/files.ts";
+import { type Manifest, manifestOf } from "../format/manifest.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
@@ -60,13 +63,12 @@ export type MissingRecords = RecordRange;
 /** A segment or archive that salvage has found, and the range of its entries that belong to the log. */
 interface SalvagedFile {
   readonly name: string;
-  readonly sequence: number;
-  readonly isArchive: boolean;
   /** Set if the file need not be scanned. */
   readonly indexed: IndexedFile | undefined;
   readonly firstIndex: number;
-  /** The file's log entries from this index on were replaced by those of a later file. */
-  endIndex: number;
+  /** What follows this entry, or this position, does not count. */
+  readonly lastIndex: number;
+  readonly end: number | undefined;
 }
 
 /** The files of a log: a data directory or a backup. */
@@ -164,7 +166,6 @@ export class Salvage {
     const wanted = this.#topicIds();
     for (const file of this.#logFiles ?? [])
       for (const { bytes, view, at, header, topicIds } of this.#entriesOf(file, wanted)) {
-        if (header.index >= file.endIndex) continue;
         let data = at + ENTRY_HEADER_BYTES;
         const commandsStart = data + header.dataBytes;
         commands.reset(bytes, view, commandsStart, commandsStart + header.commandBytes);
@@ -244,32 +245,39 @@ export class Salvage {
     indexed: ReadonlyMap<string, IndexedFile>,
   ): readonly SalvagedFile[] {
     const files: SalvagedFile[] = [];
+    const { sealed, open } = segmentFiles(this.#files, this.#manifest());
+    const segments = new Map([...sealed, ...open].map((file) => [file.name, file]));
     for (const name of this.#files.list().sort()) {
-      const parsed = parseFileName(name);
-      if (parsed?.kind !== "log" && parsed?.kind !== "archive") continue;
-      const { sequence, kind } = parsed;
-      const index = indexed.get(name);
-      const firstIndex = index?.firstIndex ?? this.#entries(name).next().value?.header.index;
-      if (firstIndex === undefined) continue;
-      const isArchive = kind === "archive";
-      files.push({ name, sequence, isArchive, indexed: index, firstIndex, endIndex: Infinity });
+      const segment = segments.get(name);
+      // An archive has only committed records.
+      if (segment === undefined && parseFileName(name)?.kind !== "archive") continue;
+      const lastIndex = segment ? lastIndexOf(this, segment, open) : Infinity;
+      const file = {
+        name,
+        lastIndex,
+        end: segment?.sealed?.validBytes,
+        indexed: indexed.get(name),
+      };
+      const firstIndex = file.indexed?.firstIndex ?? this.#entries(file).next().value?.header.index;
+      if (firstIndex !== undefined) files.push({ ...file, firstIndex });
     }
-    const segments = files.filter(({ isArchive }) => !isArchive);
-    // After a truncation the log continues in a new segment, but the old file may still hold the truncated entries. End it where the new begins.
-    for (const file of segments)
-      for (const later of segments)
-        if (later.sequence > file.sequence && later.firstIndex > file.firstIndex)
-          file.endIndex = Math.min(file.endIndex, later.firstIndex);
     for (const file of files)
-      for (const { bytes, view, at, header } of file.indexed ? [] : this.#entries(file.name)) {
-        if (header.kind !== ENTRY_KIND.commands || header.index >= file.endIndex) continue;
+      for (const { bytes, view, at, header } of file.indexed ? [] : this.#entries(file)) {
+        if (header.kind !== ENTRY_KIND.commands) continue;
         const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
         commands.reset(bytes, view, start, start + header.commandBytes);
         while (commands.next()) this.#note(commands, header.index, false);
       }
-    return files.sort(
-      (left, right) => left.firstIndex - right.firstIndex || left.sequence - right.sequence,
-    );
+    return files.sort((left, right) => left.firstIndex - right.firstIndex);
+  }
+
+  #manifest(): Manifest | undefined {
+    try {
+      return manifestOf(this);
+    } catch (error) {
+      if (error instanceof FatalError) return undefined;
+      throw error;
+    }
   }
 
   #note(item: CommandCursor, index: number, isSaved: boolean): void {
@@ -295,20 +303,20 @@ export class Salvage {
   }
 
   /** Yields the entries of a file through its index as far as that works, and scans the rest. */
-  *#entriesOf(
-    { name, indexed }: SalvagedFile,
-    topicIds: ReadonlySet<number>,
-  ): Generator<FoundEntry> {
+  *#entriesOf(file: SalvagedFile, topicIds: ReadonlySet<number>): Generator<FoundEntry> {
     const from =
-      indexed === undefined
+      file.indexed === undefined
         ? SEGMENT_DATA_START
-        : yield* indexedEntries(this, indexed, topicIds, this.#floors);
-    if (from !== undefined) yield* this.#entries(name, from);
+        : yield* indexedEntries(this, file.indexed, topicIds, this.#floors);
+    if (from !== undefined) yield* this.#entries(file, from);
   }
 
   /** Yields a file's log entries that have a valid checksum. After damage, continues with the next intact entry. */
-  *#entries(name: string, from = SEGMENT_DATA_START): Generator<FoundEntry, undefined> {
-    const size = this.#files.size(name) ?? 0;
+  *#entries(
+    { name, lastIndex, end }: Omit<SalvagedFile, "firstIndex">,
+    from = SEGMENT_DATA_START,
+  ): Generator<FoundEntry, undefined> {
+    const size = Math.min(end ?? Infinity, this.#files.size(name) ?? 0);
     const header = newEntryHeader();
     const window = new Window(this, name, PIECE_BYTES);
     let isDamaged = false;
@@ -325,8 +333,9 @@ export class Salvage {
       else at = -1;
       if (at >= 0 && verifyEntry(window.bytes, at, header)) {
         isDamaged = false;
-        if (header.index > this.#lastIndex) return;
+        if (header.index > Math.min(lastIndex, this.#lastIndex)) return;
         yield { bytes: window.bytes, view: window.view, at, header };
+        if (header.index === lastIndex) return;
         position += header.bytes;
         continue;
       }
@@ -351,6 +360,12 @@ function blankBytes(window: Window, position: number): number {
   const at = position % SECTOR_BYTES === 0 ? window.need(position, SECTOR_BYTES) : -1;
   return at >= 0 && isZero(window.bytes.subarray(at, at + SECTOR_BYTES)) ? SECTOR_BYTES : ALIGNMENT;
 }
+
+/** A view of files that reads with `readAround`. */
+export const withFiller = (files: ReadableFiles): ReadableFiles => ({
+  size: (name) => files.size(name),
+  read: (name, position, into) => readAround(files, name, position, into),
+});
 
 /** Reads a log file. Every sector that the disk cannot read is filled with bytes that cannot begin a log entry or match a checksum. */
 export function readAround(

@@ -1,6 +1,8 @@
 // Entries that a new leader has replaced stay in their file. The tools that read files without a node must pass over them.
 
 import { expect, test } from "bun:test";
+import { fileName } from "../../../src/log/format/files.ts";
+import { manifestOf } from "../../../src/log/format/manifest.ts";
 import { MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
 import { planRepair } from "../../../src/log/mod.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
@@ -48,6 +50,16 @@ test.each([true, false])("an export obeys no replaced command, manifest: %p", (h
     ["t", 0, "first"],
     ["t", 1, "second"],
   ]);
+});
+
+test("an export shows no replaced record when the next segment is gone", () => {
+  const { old, files } = deposed();
+  old.kill();
+  for (const sequence of manifestOf(files).open) files.remove(fileName(sequence, "log"));
+
+  const found = Array.from(new Salvage(files).records(), (one) => [one.topic, one.firstOffset]);
+
+  expect(found).toEqual([["t", 0]]);
 });
 
 test("a repair without the manifest brings no replaced entry back", () => {

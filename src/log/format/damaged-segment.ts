@@ -6,7 +6,6 @@ import type { ReadableFiles } from "../disk.ts";
 import {
   type ChainEnd,
   chainOf,
-  decodeSegmentHeader,
   ENTRY_HEADER_BYTES,
   FRAME_BYTES,
   isFrameAt,
@@ -18,14 +17,15 @@ import {
   type SegmentHeader,
   verifyEntry,
   type WriteFrame,
-} from "../format/segment.ts";
+} from "./segment.ts";
 import {
   type EntryVisitor,
   findFrames,
   PIECE_BYTES,
+  readSegmentHeader,
   scanSegment,
   Window,
-} from "../format/segment-scan.ts";
+} from "./segment-scan.ts";
 
 const CRC_POLYNOMIAL = 0xed_b8_83_20;
 
@@ -51,7 +51,7 @@ export function visitWhole(
     readonly chain: ChainEnd;
   },
   visit: EntryVisitor,
-  damaged: (position: number, next: number, fault: string) => void,
+  damaged: (position: number, next: number, fault: string) => void = () => undefined,
 ): WholeEnd {
   const { name, salt, end } = segment;
   let { chain } = segment;
@@ -98,28 +98,11 @@ function visitFollowing(
   return { position: position + header.bytes, chain: chainOf(header) };
 }
 
-/**
- * The position at which a segment ends if the log goes on in `successor`. Entries that a new leader has replaced stay in their
- * file, and only the manifest or the successor's first write tells where they begin.
- */
-export function endBefore(
-  files: ReadableFiles,
-  segment: Omit<Parameters<typeof visitWhole>[1], "end">,
-  successor: string,
-): number {
-  const size = files.size(segment.name) ?? 0;
-  const salt = saltOf(files, successor);
-  if (salt === undefined) return size;
-  const search = { name: successor, salt, from: SEGMENT_DATA_START, end: SEGMENT_DATA_START + 1 };
-  const first: WriteFrame | undefined = findFrames(files, search).next().value;
-  let end = size;
-  const visit: EntryVisitor = (_bytes, _view, _at, header, position) => {
-    const { index, checksum } = chainOf(header);
-    if (index + 1 === first?.firstIndex && checksum === first.previousChecksum)
-      end = position + header.bytes;
-  };
-  if (first !== undefined) visitWhole(files, { ...segment, end: size }, visit, () => undefined);
-  return end;
+/** The first intact write frame of a segment. */
+export function firstFrameOf(files: ReadableFiles, name: string): WriteFrame | undefined {
+  const [salt, from] = [saltOf(files, name), SEGMENT_DATA_START];
+  if (salt === undefined) return undefined;
+  return findFrames(files, { name, salt, from, end: from + PIECE_BYTES }).next().value;
 }
 
 /** Position after the last byte of a file that is not zero. */
@@ -136,8 +119,7 @@ export function writtenEnd(files: ReadableFiles, name: string): number {
 
 /** Reads the header of a segment file; undefined if the header is damaged. */
 export function headerOf(files: ReadableFiles, name: string): SegmentHeader | undefined {
-  const head = new Uint8Array(SEGMENT_DATA_START);
-  const header = decodeSegmentHeader(head.subarray(0, files.read(name, 0, head)));
+  const header = readSegmentHeader(files, name);
   return typeof header === "string" ? undefined : header;
 }
 

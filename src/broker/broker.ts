@@ -461,7 +461,7 @@ export class Broker {
   /** Starts the compaction of the log files in the background. */
   compact(): void {
     this.retentionPass.start();
-    this.replica.log.reclaimNow();
+    this.replica.log.reclaimer.hurry();
     this.replica.log.maintain(this.replica.appliedIndex);
   }
 

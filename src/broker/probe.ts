@@ -119,6 +119,7 @@ export class NodeProbe {
       tail_buffer: log.tail.bytes,
       read_buffers: log.reader.buffers.bytes + disk.memoryBytes,
       key_map: log.keys.mapBytes,
+      rewrite: log.rewriter.memoryBytes,
       rocket: this.#broker.rocket.counts.bytes,
     };
   }

@@ -40,6 +40,7 @@ const HOOK_EVENT_BYTES = 128;
 /** The part of the configuration that determines the shares. */
 interface MemorySettings {
   readonly memoryBytes: number;
+  readonly segmentBytes: number;
   readonly keyBytesMax: number;
   readonly scheduleBytesMax: number;
   readonly rocket: { readonly bytesMax: number };
@@ -60,6 +61,10 @@ const hasScopes = ({ tokens }: MemorySettings): boolean =>
 /** A share with the reserves of the scopes on top. Tables that only evict need none. */
 const withReserves = (config: MemorySettings, bytes: number): number =>
   hasScopes(config) ? Math.ceil(bytes * (1 + RESERVED_PART)) : bytes;
+
+/** The decompressed source of a rewrite. An archive of small record batches is larger than the segment that they came from. */
+export const rewriteBytesOf = ({ segmentBytes, memoryBytes }: MemorySettings): number =>
+  Math.floor(Math.min(2 * segmentBytes, memoryBytes / 6));
 
 /** The memory of a node and its shares. */
 export interface MemoryPlan {
@@ -82,6 +87,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
     schedules: withReserves(config, config.scheduleBytesMax),
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,
+    rewrite: rewriteBytesOf(config),
     ...(config.kafka && {
       transactions: withReserves(config, TRANSACTION_BYTES),
       kafka_buffers: KAFKA_BUFFER_BYTES,
@@ -90,7 +96,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
 });
 
 /**
- * Warns about settings that allow more memory than there is. Groups, queues, producers, transactions and the key map are left out:
+ * Warns about settings that allow more memory than there is. Groups, queues, producers, transactions, rewrites and the key map are left out:
  * no setting lowers their limits, so the operator of a small node could not remove the warning. So are schedules,
  * which most nodes do not use.
  * @param queryBytes The value of `RF_QUERY_BYTES`, if it is set.

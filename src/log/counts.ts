@@ -5,22 +5,22 @@ import type { Upkeep } from "./upkeep/upkeep.ts";
 
 /** Reads the present counts. */
 export function countsOf(segments: SegmentSet, upkeep: Upkeep) {
-  const { probe } = upkeep.reclaimer;
+  const { probe } = upkeep.rewriter;
   return {
     segments: segments.all().length,
     archives: segments.sums.archives + Number(segments.all().at(-1)?.kind === "archive"),
-    liveBytes: probe.liveBytes,
-    deadBytes: probe.deadBytes,
+    ...upkeep.reclaimer.probe,
+    reclaimableBytes: upkeep.reclaimer.reclaimable.count,
     keys: upkeep.keys.probe,
     reclaimRuns: probe.runs,
     reclaimedFiles: probe.files,
     reclaimedBytes: probe.bytes,
     compression: upkeep.compressor.probe,
-    savedBytes: segments.sums.bytes - segments.sums.diskBytes,
+    savedBytes: Math.max(0, segments.sums.saved.count),
     compactedIndex: segments.compacted.index,
     underived: upkeep.underivedCount,
-    freeBytes: upkeep.space.freeBytes,
-    reserveBytes: upkeep.reserveBytes,
+    freeBytes: upkeep.space.usable.count,
+    reserveBytes: upkeep.space.reserve.count,
     merges: upkeep.merges,
     scrubbed: upkeep.scrubber.count,
   };

@@ -40,9 +40,9 @@ export class LogHolds {
     this.#sources.add(source);
   }
 
-  /** The holds that count: their entries exist, and are within the limit. */
-  *all(): Generator<HeldBytes> {
-    if (this.#isShort()) return;
+  /** The holds that count: their entries exist, and are within the limit. @param isPatient Also on a short disk. */
+  *all(isPatient = false): Generator<HeldBytes> {
+    if (!isPatient && this.#isShort()) return;
     const segments = this.#segments;
     const { holdBytesMax } = this.#tuning;
     if (holdBytesMax === 0) return;
@@ -58,9 +58,9 @@ export class LogHolds {
   }
 
   /** The last entry that no reader needs; `Infinity` without holds. */
-  releasedIndex(): number {
+  releasedIndex(isPatient = false): number {
     let first = Infinity;
-    for (const { index } of this.all()) first = Math.min(first, index);
+    for (const { index } of this.all(isPatient)) first = Math.min(first, index);
     return first - 1;
   }
 

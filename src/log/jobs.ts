@@ -65,20 +65,24 @@ export interface ArchivePlan {
   readonly chunks: Float64Array;
 }
 
-/** A background job that writes and syncs the next part of a new archive file, which is not in use yet. */
-export interface WriteArchiveJob {
-  readonly kind: "write_archive";
-  readonly sequence: number;
-  readonly clusterId: string;
-  /** Final size in bytes of the whole archive file. */
-  readonly bytes: number;
-  /** Position in the archive at which this job writes. The first job creates the file. */
+/** The next plain bytes of a new file: a range of another file, or record batches in the format of an archive. */
+export type Content = { readonly bytes: number } & (
+  | { readonly name: string; readonly position: number }
+  | {
+      /** Each batch is the index of its file in `sources`, followed by its fields. */
+      readonly chunks: Float64Array;
+      readonly sources: readonly ArchiveSource[];
+      /** For batches that compaction by key has sifted. */
+      readonly order?: SieveOrder | undefined;
+    }
+);
+
+/** Writes `rest` and `content` at `position` of a file that is not in use yet, and syncs them. The first job creates the file. */
+interface Write {
+  readonly name: string;
   readonly position: number;
-  /** The record batches to copy into the archive, in order. Each is the index of its source file in `sources`, followed by the batch's fields. */
-  readonly chunks: Float64Array;
-  readonly sources: readonly ArchiveSource[];
-  /** For batches that compaction by key has sifted. */
-  readonly order?: SieveOrder | undefined;
+  readonly rest: Uint8Array;
+  readonly content: Content;
 }
 
 /** A background job that verifies a whole archive file and writes its offset index. */
@@ -145,21 +149,18 @@ export interface BlockRow {
   readonly checksum: number;
 }
 
-/** A step of the compression of the plain file `name`. */
-export type CompressJob = BlockLayout & { readonly name: string } & (
-    | { readonly kind: "sample_blocks" }
-    /** Writes the frames of the blocks `[from, to)` at `position`, syncs them, and reads them back. */
-    | {
-        readonly kind: "compress_blocks";
-        readonly from: number;
-        readonly to: number;
-        readonly position: number;
-      }
-    /** Writes the tables, the last one at `position`, and lets the compressed file take the place of the plain one. */
+/** A step of the writing of a compressed file. */
+export type CompressJob = BlockLayout &
+  /** Writes the complete blocks, of which `from` is the first, and reads them back. */
+  (
+    | (Write & { readonly kind: "compress_blocks"; readonly from: number })
+    /** Writes the tables, the last one at `position`. The file then takes the place of the plain file `replaces`. */
     | {
         readonly kind: "finish_blocks";
+        readonly name: string;
         readonly rows: readonly BlockRow[];
         readonly position: number;
+        readonly replaces?: string;
       }
   );
 
@@ -207,13 +208,21 @@ export type DiskJob =
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
   /** Returns the free disk space. On copy-on-write file systems, also creates a filler file that can be deleted when the disk is full. */
   | { readonly kind: "free_bytes" }
+  /** Cuts the unused end off a sealed segment. */
+  | { readonly kind: "trim_file"; readonly name: string; readonly bytes: number }
+  | { readonly kind: "keep_sources"; readonly sources: ReadonlyMap<string, BlockLayout> }
+  | {
+      readonly kind: "sample_blocks";
+      readonly blockBytes: number;
+      readonly samples: readonly Content[];
+    }
   | CompressJob
   | DeriveJob
   | MergeJob
   | PlanArchiveJob
   | KeyJob
   | SpillJob
-  | WriteArchiveJob
+  | (Write & { readonly kind: "write_archive" })
   | DeriveArchiveJob;
 
 /** The values that a background file job can return. */
@@ -231,6 +240,8 @@ export interface JobResult {
   readonly mapped?: MappedKeys;
   readonly sifted?: SiftedChunks;
   /** Results of the jobs `sample_blocks` and `compress_blocks`. */
-  readonly estimatedBytes?: number;
+  readonly share?: number;
   readonly rows?: readonly BlockRow[];
+  /** The beginning of the block that the next job completes. */
+  readonly rest?: Uint8Array;
 }

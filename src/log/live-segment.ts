@@ -3,6 +3,7 @@
 
 import { assert } from "../lib/assert.ts";
 import type { Files } from "./disk.ts";
+import { DiskBytes } from "./disk-bytes.ts";
 import { fileName } from "./format/files.ts";
 import type { ArchiveFile, SealedSegment } from "./format/manifest.ts";
 import { GrowingIndex, type SegmentIndex } from "./format/offset-index.ts";
@@ -29,8 +30,9 @@ export interface LiveSegment {
   /** Byte position of the next write in the segment; the segment's valid length once it is sealed. */
   position: number;
   isDerived: boolean;
-  /** Size on the disk, if the file is compressed. All other sizes and positions are those of the plain file. */
-  compressedBytes?: number;
+  /** What the file occupies, if that may differ from `fileBytes`. All other sizes and positions are those of the plain file. */
+  stored?: DiskBytes;
+  isCompressed?: boolean;
   /** The segment was found damaged and has not been replaced yet. */
   isDamaged: boolean;
   /** The segment is being repaired: nothing else may replace it meanwhile. */
@@ -117,9 +119,16 @@ export function newSegmentHeader(
   return { sequence, salt: options.randomSalt(), fileBytes: options.segmentBytes, clusterId };
 }
 
-/** The bytes that a sealed segment or an archive takes on the disk, without its preallocated rest. */
-export const diskBytesOf = ({ position, compressedBytes = position }: LiveSegment): number =>
-  Math.min(position, compressedBytes);
+/** What a segment or an archive occupies. */
+export const diskBytesOf = ({ stored, fileBytes }: LiveSegment): DiskBytes =>
+  stored ?? new DiskBytes(fileBytes);
+
+/** The preallocated pages that a sealed segment has not used, until they are cut off. */
+export function tailOf(file: LiveSegment): DiskBytes {
+  const used = new DiskBytes(Math.ceil(file.position / SEGMENT_DATA_START) * SEGMENT_DATA_START);
+  const hasTail = !file.isCompressed && used.isBelow(diskBytesOf(file));
+  return hasTail ? diskBytesOf(file).minus(used) : DiskBytes.NONE;
+}
 
 /** Whether a segment contains entries. It has none if the first write after its creation did not fit. */
 export const hasEntries = ({ firstIndex, chain }: LiveSegment): boolean =>

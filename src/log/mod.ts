@@ -63,7 +63,7 @@ export {
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
-export type { LiveSegment } from "./live-segment.ts";
+export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles } from "./offered-files.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";
@@ -73,7 +73,6 @@ export { bytesBetween } from "./read/stored-bytes.ts";
 export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";
 export type { PassedRecords, StoredSlice } from "./read/walk.ts";
-export { shareOf } from "./reclaim/live-share.ts";
 export {
   hasSetAside,
   type Identity,
@@ -87,5 +86,5 @@ export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/sal
 export { runJob } from "./run-job.ts";
 export { type SealedWrite, SegmentLog } from "./segment-log.ts";
 export { LOG_TUNING } from "./tuning.ts";
-export { reserveFor } from "./upkeep/reserve.ts";
+export { reserveFor } from "./upkeep/space.ts";
 export type { LogLimits } from "./upkeep/upkeep.ts";

@@ -4,6 +4,7 @@ import { assertNever } from "../lib/assert.ts";
 import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
 import { KeySpill } from "./compaction/key-spill.ts";
 import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compress-jobs.ts";
+import { keepSources, sourcesIn } from "./compression/kept-sources.ts";
 import { PlainFiles } from "./compression/plain-files.ts";
 import type { Files } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
@@ -11,7 +12,7 @@ import { fileName } from "./format/files.ts";
 import { META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
-import { deriveArchive, planArchive, writeArchive } from "./reclaim/archive-jobs.ts";
+import { deriveArchive, planArchive, readContent } from "./reclaim/archive-jobs.ts";
 import { deriveSegment } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
 import { verifyBase } from "./state/state-file.ts";
@@ -22,24 +23,10 @@ const ZERO_PIECE_BYTES = 1 << 20;
 /** Runs one background file job of the log. Throws `FileError`. */
 export function runJob(directory: Files, job: DiskJob): JobResult {
   const files = PlainFiles.of(directory);
+  const sources = sourcesIn(directory);
   switch (job.kind) {
-    case "prepare_segment": {
-      const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
-      if (position === 0) files.create(job.name);
-      const isUnwritten = job.isUnwritten === true && files.allocate(job.name, job.bytes);
-      if (isUnwritten) files.sync(job.name);
-      const end = isUnwritten ? 0 : Math.min(position + bytes, job.bytes);
-      const zeros = new Uint8Array(Math.min(ZERO_PIECE_BYTES, Math.max(0, end - position)));
-      for (let at = position; at < end; at += zeros.length) {
-        files.write(job.name, at, zeros.subarray(0, Math.min(zeros.length, end - at)));
-        files.sync(job.name);
-      }
-      if (!isUnwritten && end < job.bytes) return {};
-      files.write(job.name, 0, job.header);
-      files.sync(job.name);
-      files.syncDirectory();
-      return { freeBytes: files.freeBytes(), ...(isUnwritten && { isUnwritten }) };
-    }
+    case "prepare_segment":
+      return prepare(files, job);
     case "replace_file": {
       replaceFile(files, job.name, job.bytes);
       return {};
@@ -91,9 +78,9 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
     case "merge_base":
       return { base: mergeBase(files, job) };
     case "plan_archive":
-      return { plan: planArchive(files, job) };
+      return { plan: planArchive(sources, job) };
     case "map_keys":
-      return { mapped: mapKeys(files, job) };
+      return { mapped: mapKeys(sources, job) };
     case "spill_keys":
       new KeySpill(job.map, job.salt).write(files, job);
       return {};
@@ -101,23 +88,55 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       new KeySpill(job.map, job.salt).merge(files, job);
       return {};
     case "sift_chunks":
-      return { sifted: siftChunks(files, job) };
+      return { sifted: siftChunks(sources, job) };
     case "write_archive":
-      writeArchive(files, job);
+      if (job.position === 0) {
+        files.remove(job.name);
+        files.create(job.name);
+      }
+      files.write(job.name, job.position, readContent(sources, job.content, job.rest));
+      files.sync(job.name);
+      return {};
+    case "trim_file":
+      directory.truncate(job.name, job.bytes);
+      directory.sync(job.name);
+      return {};
+    case "keep_sources":
+      keepSources(directory, job.sources);
       return {};
     case "derive_archive":
       deriveArchive(files, job);
       return {};
-    case "sample_blocks":
-      return { estimatedBytes: sampleBlocks(directory, job) };
+    case "sample_blocks": {
+      const samples = job.samples.values().map((sample) => readContent(sources, sample));
+      return { share: sampleBlocks(samples.map((bytes) => bytes.subarray(0, job.blockBytes))) };
+    }
     case "compress_blocks":
-      return { rows: compressBlocks(directory, job) };
+      return compressBlocks(directory, job, readContent(sources, job.content, job.rest));
     case "finish_blocks":
       finishBlocks(directory, job);
       return {};
     default:
       return assertNever(job);
   }
+}
+
+function prepare(files: Files, job: Extract<DiskJob, { kind: "prepare_segment" }>): JobResult {
+  const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
+  if (position === 0) files.create(job.name);
+  const isUnwritten = job.isUnwritten === true && files.allocate(job.name, job.bytes);
+  if (isUnwritten) files.sync(job.name);
+  const end = isUnwritten ? 0 : Math.min(position + bytes, job.bytes);
+  const zeros = new Uint8Array(Math.min(ZERO_PIECE_BYTES, Math.max(0, end - position)));
+  for (let at = position; at < end; at += zeros.length) {
+    files.write(job.name, at, zeros.subarray(0, Math.min(zeros.length, end - at)));
+    files.sync(job.name);
+  }
+  if (!isUnwritten && end < job.bytes) return {};
+  files.write(job.name, 0, job.header);
+  files.sync(job.name);
+  files.syncDirectory();
+  return { freeBytes: files.freeBytes(), ...(isUnwritten && { isUnwritten }) };
 }
 
 /** Replaces a file atomically: after a crash it has either the old or the new content. */

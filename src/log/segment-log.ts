@@ -8,6 +8,7 @@ import type { BackupHead, OpenPart } from "./backup/format.ts";
 import type { KeyCompactor } from "./compaction/key-compactor.ts";
 import { countsOf } from "./counts.ts";
 import { type Disk, type DiskCompletion, type DiskFile, FileError, isUnreadable } from "./disk.ts";
+import { DiskBytes } from "./disk-bytes.ts";
 import { writeFailed } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
 import { encodeChecked, type HardState, META_FILE, type Meta } from "./format/metadata.ts";
@@ -26,7 +27,14 @@ import { ArchiveRepair } from "./healing/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
 import type { LogHolds } from "./holds.ts";
-import { freshSegment, hasEntries, type LiveSegment, nameOf, noteEntry } from "./live-segment.ts";
+import {
+  diskBytesOf,
+  freshSegment,
+  hasEntries,
+  type LiveSegment,
+  nameOf,
+  noteEntry,
+} from "./live-segment.ts";
 import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
 import { EntryReader } from "./read/entry-reader.ts";
 import { OpenFiles } from "./read/open-files.ts";
@@ -66,6 +74,9 @@ export class SegmentLog {
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
   readonly purge: Purge;
+  readonly space: Upkeep["space"];
+  readonly reclaimer: Upkeep["reclaimer"];
+  readonly rewriter: Upkeep["rewriter"];
   /** Counters of the log's disk activity, which the metrics read. */
   readonly probe = {
     /** Number of writes submitted to the disk, each with one fsync. */
@@ -126,10 +137,14 @@ export class SegmentLog {
     this.jobs = this.#upkeep.jobs;
     this.keys = this.#upkeep.keys;
     this.holds = this.#upkeep.holds;
-    this.purge = this.#upkeep.reclaimer.purge;
+    ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#upkeep);
+    this.purge = this.reclaimer.purge;
     this.keys.seal = () => {
-      this.#isSealed = true;
-      this.#awaited = this.segments.active;
+      const { active } = this.segments;
+      // Its unused end pays for the rest of the next segment.
+      if (!this.space.allows(new DiskBytes(active.position), DiskBytes.NONE)) return false;
+      [this.#isSealed, this.#awaited] = [true, active];
+      return true;
     };
     this.#file = disk.open(fileName(recovered.active.sequence, "log"));
     // Recovery has synced all entries that it accepted.
@@ -166,19 +181,10 @@ export class SegmentLog {
     this.onCompacted(this.segments.compacted.index);
   }
 
-  /** Advances background compaction, which reclaims disk space. Must be called often; compaction throttles itself. */
-  reclaim(nowMs: number, floors: Floors): void {
-    this.#upkeep.reclaim(nowMs, floors);
-  }
-
-  /** Advances the compression of sealed files, like `reclaim`. Only at a feature level that has compressed files. */
-  compress(nowMs: number): void {
-    this.#upkeep.compress(nowMs, this.probe.writtenBytes);
-  }
-
-  /** Runs compaction without throttling, until all reclaimable disk space is free. */
-  reclaimNow(): void {
-    this.#upkeep.reclaimer.hurry();
+  /** Advances the work that frees disk space, which throttles itself. @param mayCompress Whether the feature level allows that. */
+  reclaim(nowMs: number, floors: Floors, mayCompress = false): void {
+    this.rewriter.compresses = mayCompress && this.#limits.compresses === true;
+    this.#upkeep.reclaim(nowMs, floors, this.probe.writtenBytes);
   }
 
   /** The highest log index that is durable on this node. */
@@ -196,21 +202,15 @@ export class SegmentLog {
     return this.#cutTo !== undefined;
   }
 
-  /** Whether the disk is so full that even log entries which were already accepted cannot be written. */
-  get isOut(): boolean {
-    return this.#upkeep.space.isOut;
-  }
-
   /** Whether the disk has too little free space to accept more records. */
   get isFull(): boolean {
-    return this.#upkeep.isFull;
+    return this.space.isFull;
   }
 
   /** Total size in bytes of the log's files on the disk, including preallocated space. */
   get segmentBytes(): number {
-    const newest = this.segments.all().at(-1);
-    const newestBytes = this.segments.hasActive ? newest?.fileBytes : newest?.position;
-    return this.segments.sums.diskBytes + (newestBytes ?? 0);
+    const newest = this.segments.all().slice(-1).map(diskBytesOf);
+    return DiskBytes.sum([this.segments.sums.disk, ...newest]).count;
   }
 
   /** About the size of a backup: the written bytes of all segments and archives, and the state snapshot. */
@@ -244,7 +244,7 @@ export class SegmentLog {
     const bytes = write.end - write.start;
     const shouldRoll = write.entryCount > 0 && this.#upkeep.noteWrite(bytes);
     const mustRoll = this.#isSealed || !this.#hasRoom(bytes);
-    if ((mustRoll || shouldRoll) && !this.#roll(commitIndex) && mustRoll) return false;
+    if ((mustRoll || shouldRoll) && !this.#roll(commitIndex, mustRoll) && mustRoll) return false;
     const { active } = this.segments;
     const file = this.#file;
     assert(file !== undefined, "The active segment must be open");
@@ -348,7 +348,7 @@ export class SegmentLog {
     if (completion.token !== APPEND_TOKEN) return this.jobs.completed(completion);
     const write = this.#inFlight;
     assert(write !== undefined, "A completion must belong to a write");
-    if (completion.error?.kind === "no_space" && this.#upkeep.space.makeRoom()) {
+    if (completion.error?.kind === "no_space" && this.space.makeRoom()) {
       this.#appendAgain(write);
       return undefined;
     }
@@ -489,11 +489,6 @@ export class SegmentLog {
     this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: ${reason}`);
   }
 
-  /** Requests a new state snapshot (base) that includes as many log entries as possible. */
-  wantBase(): void {
-    this.#upkeep.reclaimer.wantsBase = true;
-  }
-
   /** Begins to repair a damaged segment or archive by writing its live records, fetched from peers, to a new archive. */
   repairRecords(damaged: LiveSegment, floorOf: Floors["floorOf"]): ArchiveRepair {
     this.keys.forget();
@@ -503,7 +498,10 @@ export class SegmentLog {
   /** Verifies the new archive file that a repair has written, and replaces the damaged file by it. */
   repairedRecords(repair: ArchiveRepair, done: (error: FileError | undefined) => void): void {
     const take = (archive: LiveSegment | undefined): void =>
-      this.#upkeep.reclaimer.replace(repair.damaged, archive, () => done(undefined));
+      this.rewriter.replace([repair.damaged], archive, () => {
+        this.keys.forget();
+        done(undefined);
+      });
     if (repair.isEmpty) take(undefined);
     else
       repair.verify(
@@ -560,7 +558,7 @@ export class SegmentLog {
    */
   reincarnate(meta: Meta): void {
     assert(this.isQuiet, "A log must be idle when it is opened again");
-    replaceFile(this.#disk.files, META_FILE, encodeChecked(this.#upkeep.compressor.stamped(meta)));
+    replaceFile(this.#disk.files, META_FILE, encodeChecked(this.rewriter.stamped(meta)));
   }
 
   /** Whether the log has no disk write and no background job in progress. */
@@ -579,9 +577,13 @@ export class SegmentLog {
     this.#file?.close();
   }
 
-  #roll(commitIndex: number): boolean {
+  #roll(commitIndex: number, isNeeded: boolean): boolean {
     const sealed = this.segments.hasActive ? this.segments.active : undefined;
-    const spare = this.#upkeep.takeSpare(sealed, Math.min(commitIndex, this.#syncedIndex));
+    const spare = this.#upkeep.takeSpare(
+      sealed,
+      Math.min(commitIndex, this.#syncedIndex),
+      isNeeded,
+    );
     if (spare === undefined) return false;
     this.segments.add(freshSegment(spare, sealed?.chain ?? this.#end));
     this.#isSealed = false;

@@ -3,9 +3,10 @@
 
 import { assert } from "../lib/assert.ts";
 import type { Files } from "./disk.ts";
+import { DiskBytes } from "./disk-bytes.ts";
 import { GrowingIndex, type IndexPoint } from "./format/offset-index.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "./format/segment.ts";
-import { diskBytesOf, type LiveSegment, shortenSegment } from "./live-segment.ts";
+import { diskBytesOf, type LiveSegment, shortenSegment, tailOf } from "./live-segment.ts";
 import { LOG_TUNING } from "./tuning.ts";
 
 /** The segments that contain one partition, oldest first. */
@@ -16,8 +17,10 @@ interface PartitionSegments {
 
 interface Sums {
   readonly bytes: number;
-  /** The same after compression. */
-  readonly diskBytes: number;
+  /** What the files occupy, the unused part of that, and what compression has saved. */
+  readonly disk: DiskBytes;
+  readonly tails: DiskBytes;
+  readonly saved: DiskBytes;
   readonly archives: number;
 }
 
@@ -41,20 +44,25 @@ export class SegmentSet {
   /** Total size of all segments and archives except the newest, and the number of archives among them. Cached, because it is read often. */
   get sums(): Sums {
     if (this.#sums === undefined) {
-      let [bytes, diskBytes, archives] = [0, 0, 0];
-      for (const segment of this.#segments.slice(0, -1)) {
-        bytes += segment.position;
-        diskBytes += diskBytesOf(segment);
-        if (segment.kind === "archive") archives += 1;
-      }
-      this.#sums = { bytes, diskBytes, archives };
+      const sealed = this.#segments.slice(0, -1);
+      const compressed = sealed.filter(({ isCompressed }) => isCompressed);
+      this.#sums = {
+        bytes: sealed.reduce((sum, { position }) => sum + position, 0),
+        disk: DiskBytes.sum(sealed.map(diskBytesOf)),
+        tails: DiskBytes.sum(sealed.map(tailOf)),
+        saved: DiskBytes.sum(
+          compressed.map((file) => new DiskBytes(file.position).minus(diskBytesOf(file))),
+        ),
+        archives: sealed.filter(({ kind }) => kind === "archive").length,
+      };
     }
     return this.#sums;
   }
 
-  /** Notes that a file is compressed, and has this size on the disk. */
-  noteCompressed(segment: LiveSegment, bytes: number): void {
-    segment.compressedBytes = bytes;
+  /** Notes what a file occupies now. */
+  noteStored(segment: LiveSegment, stored: DiskBytes, isCompressed = false): void {
+    segment.stored = stored;
+    segment.isCompressed = isCompressed;
     this.#sums = undefined;
   }
 

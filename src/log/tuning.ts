@@ -33,6 +33,11 @@ export interface LogTuning {
   readonly reclaimSourcesMax: number;
   /** Milliseconds until compaction is tried again after a failed run, for example when the disk was full. */
   readonly reclaimAgainMs: number;
+  /** The dead share from which a file is rewritten on a short disk, and on a full one. Otherwise it is half. */
+  readonly shortDeadShareMin: number;
+  readonly fullDeadShareMin: number;
+  /** Memory for the decompressed sources of a rewrite. A larger source is decompressed again for each partition. */
+  readonly rewriteMemoryBytes: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
@@ -49,8 +54,6 @@ export interface LogTuning {
   readonly compressPieceBytes: number;
   /** A file stays plain unless it shrinks to this share of its size. */
   readonly compressShareMax: number;
-  /** With more bytes in plain archives, they are compressed at once, and purges and compaction by key wait. */
-  readonly compressBacklogBytes: number;
   /** Memory for the tables and the decompressed blocks that were read last. */
   readonly blockCacheBytes: number;
   /** Most memory of the key map of compaction by key. With more keys than it holds, a pass takes several windows. */
@@ -121,6 +124,9 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   smallArchivesMin: 4,
   reclaimSourcesMax: 4,
   reclaimAgainMs: 5000,
+  shortDeadShareMin: 1 / 8,
+  fullDeadShareMin: 1 / 128,
+  rewriteMemoryBytes: 128 << 20,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
   compressLookMs: 500,
@@ -130,7 +136,6 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   compressBlockBytes: 64 << 10,
   compressPieceBytes: 1 << 20,
   compressShareMax: 0.8,
-  compressBacklogBytes: 256 << 20,
   blockCacheBytes: 4 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,

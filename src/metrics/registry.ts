@@ -65,6 +65,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...memoryMetrics(sources),
     ...shareMetrics(sources.shares),
     ...logMetrics(sources),
+    ...compactionMetrics(sources),
     ...compressionMetrics(sources),
     ...writeMetrics(sources),
     ...raftMetrics(sources),
@@ -340,13 +341,18 @@ const logMetrics = ({ node }: MetricsSources) => [
   ),
   gauge(
     "ayder_log_live_bytes",
-    "Bytes of full log files and archives that are still needed.",
+    "Uncompressed bytes of full log files and archives that are still needed.",
     () => node().log().liveBytes,
   ),
   gauge(
     "ayder_log_dead_bytes",
-    "Bytes of full log files and archives that can be reclaimed.",
+    "Uncompressed bytes of full log files and archives that are no longer needed.",
     () => node().log().deadBytes,
+  ),
+  gauge(
+    "ayder_log_reclaimable_bytes",
+    "Disk space that reclaiming is about to free.",
+    () => node().log().reclaimableBytes,
   ),
   counter(
     "ayder_reclaim_runs_total",
@@ -363,6 +369,9 @@ const logMetrics = ({ node }: MetricsSources) => [
     "Bytes that reclaiming freed since the start.",
     () => node().log().reclaimedBytes,
   ),
+];
+
+const compactionMetrics = ({ node }: MetricsSources) => [
   counter(
     "ayder_compaction_passes_total",
     "Passes over the compacted topics since the start.",

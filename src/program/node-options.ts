@@ -1,7 +1,7 @@
 // Turns the configuration into the options of a node.
 
 import type { Config } from "../config/mod.ts";
-import { limits } from "../config/mod.ts";
+import { limits, rewriteBytesOf } from "../config/mod.ts";
 import { volumeBytes } from "../io/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { LoopTrace } from "../lib/loop-trace.ts";
@@ -78,6 +78,7 @@ export function createNode(
       tailBytes: limits.TAIL_BUFFER_BYTES,
       segmentsKept: config.segmentsKept,
       holdBytesMax: config.holdBytesMax,
+      rewriteMemoryBytes: rewriteBytesOf(config),
       compresses: config.compressesFiles,
       compressAgeMs: config.compressAfterMs,
     },

@@ -62,7 +62,7 @@ export class Gate {
     if (this.isLeading) {
       // During a leadership transfer no writes are accepted: the next leader must have every entry before it takes over.
       if (raft.transferee !== undefined) return HANDING_OVER;
-      if (log.isOut) return this.diskRefusal;
+      if (log.space.isOut) return this.diskRefusal;
       return this.#unapplied.bytes > tuning.uncommittedBytesMax ? NO_QUORUM : undefined;
     }
     if (this.isStopping) return STOPPING;

@@ -480,8 +480,8 @@ export class Replica {
     this.log.maintain(this.appliedIndex);
     this.turns.enter("reclaiming");
     this.#holds.tick(now);
-    if (this.state.featureLevel >= FEATURE.compressedFiles) this.log.compress(now);
-    this.log.reclaim(now, { floorOf: this.#offsets.floorOf, version: this.#floorsVersion });
+    const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
+    this.log.reclaim(now, floors, this.state.featureLevel >= FEATURE.compressedFiles);
     this.compaction.tick(now);
     this.turns.enter("keys");
     this.events.tick();

@@ -22,6 +22,5 @@ export function drawCompression(seed: Prng, { zstd }: Weights<"zstd">): Partial<
     compressPieceBytes: pick([8000, 1 << 20]),
     // The two tables take half of the smallest segments.
     compressShareMax: pick([0.8, 9, 9, 9, 9]),
-    compressBacklogBytes: pick([0, 1 << 20]),
   };
 }

@@ -231,7 +231,7 @@ export class GroupMembers {
     if (!this.#store.isOn) return undefined;
     const { log, reads, consensus } = this.#replica;
     // A disk without any space holds entries up, and the page depends only on those with commits of its group.
-    if (log.isOut && !this.#isCommitting(place))
+    if (log.space.isOut && !this.#isCommitting(place))
       return new Promise((resolve) => reads.barrier(consensus.tuning.confirmTimeoutMs, resolve));
     const term = this.#replica.leadership.term();
     const confirmed = async () => {

@@ -135,7 +135,7 @@ export class GroupStore {
   stored(place: GroupPlace): Stored {
     const { gate, isLeading, log } = this.#replica;
     if (!isLeading) return Promise.resolve(fail(gate.refusalOfOthers));
-    if (log.isOut) return DONE;
+    if (log.space.isOut) return DONE;
     if (!this.#changed.has(keyOf(place)) || this.#write(place)) return this.#applied;
     return new Promise((resolve) => this.#held.push(() => resolve(this.stored(place))));
   }
@@ -143,7 +143,7 @@ export class GroupStore {
   /** Writes all changed groups. */
   tick(): void {
     if (this.#replica.isLeading) for (const place of this.#changed.values()) this.#write(place);
-    if (this.#replica.log.isOut) for (const end of this.#unapplied) end(DONE);
+    if (this.#replica.log.space.isOut) for (const end of this.#unapplied) end(DONE);
     if (this.#held.length > 0) for (const retry of this.#held.splice(0)) retry();
   }
 

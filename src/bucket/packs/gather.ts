@@ -2,14 +2,14 @@
 // some topics. It works in small steps, and needs no disk space.
 
 import { DamagedRecords } from "../../lib/fatal.ts";
-import { isReleased, type LiveSegment, shareOf } from "../../log/mod.ts";
+import { DiskBytes, diskBytesOf, isReleased, type LiveSegment } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { BucketParts } from "../parts.ts";
 import { addMovable, largestOf, type Movable, quietOf } from "./choice.ts";
 import { Gathered } from "./gathered.ts";
 import type { Pace } from "./pace.ts";
 
-/** The files that a round may empty, oldest first, and the bytes by which the disk should shrink. */
+/** The files that a round may empty, oldest first, and the plain bytes by which they should shrink. */
 interface Surplus {
   readonly files: readonly LiveSegment[];
   readonly bytes: number;
@@ -25,12 +25,6 @@ const RANGE_COST_BYTES = 512;
 const BEHIND_ROUNDS = 4;
 
 const indexCost = (file: LiveSegment): number => [...file.index.ranges()].length * RANGE_COST_BYTES;
-
-/** The size of a file after reclaiming, which rewrites it only if at most half is live. */
-function restingBytes(file: LiveSegment, { floorOf }: Gathered): number {
-  const { keptBytes } = shareOf(file, floorOf);
-  return 2 * keptBytes <= file.position ? keptBytes : file.position;
-}
 
 /**
  * Gathers the records of one round, and sets `backlogBytes`. Gathers nothing while the local files are within their budget.
@@ -78,24 +72,28 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
   const { replica, settings } = parts;
   const { log } = replica;
   const all = [...log.segments.all()];
-  const { freeBytes, reserveBytes } = log.counts;
   const sizeOf = (file: LiveSegment): number => (file.isDerived ? file.position : file.fileBytes);
   const total = all.reduce((sum, file) => sum + sizeOf(file), 0);
-  const budget = Math.min(settings.localBytes, total + freeBytes - 2 * reserveBytes);
-  if (total <= budget) return { files: [], bytes: 0, isShort: false, movable: new Map() };
+  let lack = log.space.reserve.times(2).minus(log.space.usable);
+  const isShort = lack.isPositive;
+  if (total <= settings.localBytes && !isShort)
+    return { files: [], bytes: 0, isShort: false, movable: new Map() };
   // Packing the segments that stay for readers of entries would free nothing.
   const lastIndex = Math.min(log.holds.spareIndex(), replica.appliedIndex);
   const files = all.filter((file) => file.isDerived && isReleased(file, lastIndex));
   const fixed = files.reduce((sum, file) => sum - file.position, total);
   const movable: Movable = new Map();
-  let resting = 0;
+  let [resting, occupied] = [0, DiskBytes.NONE];
   for (const file of files) {
-    resting += restingBytes(file, gathered);
+    const { plainBytes, disk } = log.reclaimer.resting(file, gathered.floorOf);
+    [resting, occupied] = [resting + plainBytes, occupied.plus(disk)];
+    lack = lack.minus(diskBytesOf(file).minus(disk));
     addMovable(parts, file, movable);
     await pace.spend(2 * indexCost(file));
   }
-  const bytes = Math.max(0, Math.min(resting, fixed + resting - budget));
-  return { files, bytes, isShort: budget < settings.localBytes, movable };
+  const lackingBytes = occupied.isPositive ? Math.ceil(resting * lack.shareOf(occupied)) : 0;
+  const bytes = Math.max(0, lackingBytes, fixed + resting - settings.localBytes);
+  return { files, bytes: Math.min(resting, bytes), isShort, movable };
 }
 
 /** The oldest files that have `windowBytes` of the movable topics, and what each of these has in them. */

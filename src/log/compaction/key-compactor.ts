@@ -3,6 +3,7 @@
 
 import { type AbortedOffsets, AbortedRuns } from "../../model/holes.ts";
 import { recordSize } from "../../model/record.ts";
+import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
@@ -57,8 +58,8 @@ export class KeyCompactor {
   readonly probe = { passes: 0, records: 0, bytes: 0, waitingPartitions: 0 };
   /** Returns the rules by partition key; undefined while they are not complete. */
   rules: () => ReadonlyMap<number, KeyRule> | undefined = () => undefined;
-  /** Makes the log continue in a new segment. */
-  seal: () => void = () => undefined;
+  /** Makes the log continue in a new segment. Returns false if the disk has no room for that. */
+  seal: () => boolean = () => false;
   /** Whether a pass waits for a base that covers the sealed segments. */
   wantsBase = false;
   /** Whether the running pass was requested, and is not throttled. */
@@ -75,7 +76,7 @@ export class KeyCompactor {
   #isRequested = false;
   #nowMs = 0;
   #lookMs = Number.NEGATIVE_INFINITY;
-  #spareBytes = 0;
+  #spare = DiskBytes.NONE;
   /** How often the last pass has sifted its files. */
   #rounds = 1;
   /** Set if the last pass had to leave out held files, up to this index. No segment is sealed early until they are released. */
@@ -121,8 +122,8 @@ export class KeyCompactor {
   }
 
   /** Tells the time, and the disk space that a pass may use. Must be called before `due`, and while a pass runs. */
-  tick(nowMs: number, spareBytes: number): void {
-    this.#spareBytes = spareBytes;
+  tick(nowMs: number, spare: DiskBytes): void {
+    this.#spare = spare;
     this.#nowMs = nowMs;
   }
 
@@ -197,9 +198,9 @@ export class KeyCompactor {
     const { base } = manifest.current;
     const isFree = this.#held === undefined;
     const newest = new Set(keys.flatMap((key) => segments.of(key).slice(-1)));
-    const isSealing = isFree && segments.hasActive && newest.has(segments.active);
-    if (isSealing) this.seal();
-    if (isFree)
+    const isInActive = segments.hasActive && newest.has(segments.active);
+    const isSealing = isFree && isInActive && this.seal();
+    if (isFree && isSealing === isInActive)
       yield* this.#until(() => [...newest].every((file) => file.isDerived || !segments.has(file)));
     const newestIndex = [...newest].reduce((most, { chain }) => Math.max(most, chain.index), 0);
     const lastIndex = Math.min(newestIndex, this.#sealedIndex(Infinity));
@@ -262,7 +263,7 @@ export class KeyCompactor {
       pieceBytes: tuning.keyPieceBytes,
       stretchesMax: tuning.rangesPerStepMax,
       spillPieceBytes: tuning.reclaimPieceBytes,
-      spareBytes: () => this.#spareBytes,
+      spare: () => this.#spare,
       rounds: this.#rounds,
     });
     yield* pass.steps();

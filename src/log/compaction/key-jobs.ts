@@ -3,7 +3,7 @@
 import { assert } from "../../lib/assert.ts";
 import { AbortedRuns } from "../../model/holes.ts";
 import { holeSize, RecordCursor } from "../../model/record.ts";
-import type { Files } from "../disk.ts";
+import type { ReadableFiles } from "../disk.ts";
 import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
 import {
   CHUNK_FIELDS,
@@ -17,7 +17,7 @@ import { KeyMap } from "./key-map.ts";
 import { Sieve } from "./sieve.ts";
 
 /** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
-export function mapKeys(files: Files, { source, chunks, order }: KeyJob): MappedKeys {
+export function mapKeys(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
   const map = new KeyMap(order.map);
   const walk = walkOf(files, source);
   const cursor = new RecordCursor();
@@ -52,7 +52,7 @@ export function mapKeys(files: Files, { source, chunks, order }: KeyJob): Mapped
 }
 
 /** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
-export function siftChunks(files: Files, { source, chunks, order }: KeyJob): SiftedChunks {
+export function siftChunks(files: ReadableFiles, { source, chunks, order }: KeyJob): SiftedChunks {
   const sieve = new Sieve(order, files);
   const walk = walkOf(files, source);
   const plan: number[] = [];

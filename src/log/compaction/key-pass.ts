@@ -4,6 +4,7 @@
 // which the reclaimer runs under its throttle.
 
 import { assert } from "../../lib/assert.ts";
+import { DiskBytes } from "../disk-bytes.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type {
   ArchivePlan,
@@ -35,7 +36,7 @@ export type KeyStep =
     }
   /** A job on the temporary file, which the reclaimer removes after the pass. */
   | { readonly kind: "spill"; readonly job: SpillJob; readonly writtenBytes: number }
-  /** The pass continues when the manifest lists the new archive in place of the file. */
+  /** The pass continues when the manifest lists the new archive in place of the file, or when the disk has no room for it. */
   | {
       readonly kind: "rewrite";
       readonly file: LiveSegment;
@@ -76,8 +77,8 @@ export interface PassOptions {
   readonly pieceBytes: number;
   /** Bytes that one job writes to the temporary file. */
   readonly spillPieceBytes: number;
-  /** The free disk space; 0 while it is short. */
-  readonly spareBytes: () => number;
+  /** The disk space that can be taken before the disk is short. */
+  readonly spare: () => DiskBytes;
   /** How often the last pass has sifted its files. */
   readonly rounds: number;
 }
@@ -137,8 +138,8 @@ export class KeyPass {
 
   /** Whether the disk has room for more than so many windows. The file leaves at least as much free as it takes. */
   #maySpill(windows: number): boolean {
-    const { map, spareBytes } = this.#options;
-    return spareBytes() >= (windows + 2) * map.byteLength;
+    const { map, spare } = this.#options;
+    return !spare().isBelow(new DiskBytes((windows + 2) * map.byteLength));
   }
 
   /** Writes the map as the last of so many windows. */
@@ -291,7 +292,8 @@ export class KeyPass {
     }
     const own = { chunks: joined([...parts, hole]) };
     const others = shareOf(file, (key) => (partitions.has(key) ? Infinity : floorOf(key)));
-    // A segment that was sealed early still takes its whole size. Each round sees only its share of the replaced records.
+    // A segment that was sealed early counts with its whole size, so that it becomes an archive, which can be merged.
+    // Each round sees only its share of the replaced records.
     const freed =
       file.fileBytes - Math.max(SEGMENT_DATA_START, others.keptBytes) - planBytes([own]);
     const isWorthIt = 2 * Math.max(rounds, this.rounds) * freed >= file.fileBytes;
@@ -299,6 +301,7 @@ export class KeyPass {
     const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
     this.copiedBytes += others.keptBytes;
     yield { kind: "rewrite", file, plan, order: this.#orderFor(plan.chunks), removed };
+    if (this.#options.segments.has(file)) this.#skip(file);
   }
 
   #job(kind: KeyJob["kind"], file: LiveSegment, chunks: Float64Array): KeyStep {

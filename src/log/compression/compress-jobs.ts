@@ -1,4 +1,4 @@
-// The jobs that compress a sealed segment or an archive. They build a temporary file, which a start removes.
+// The jobs that write a compressed file. Nothing refers to it before it is complete.
 
 import { free } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
@@ -10,92 +10,79 @@ import {
   decodeBlock,
   encodeTable,
   plainStart,
-  tableBytes,
 } from "../format/compressed.ts";
-import type { BlockRow, CompressJob } from "../jobs.ts";
+import type { CompressJob, JobResult } from "../jobs.ts";
 
-/** The file that is being compressed. There is one at a time. */
-export const COMPRESS_FILE = "compress.tmp";
-/** Number of blocks by which a file is judged. */
-const SAMPLES = 8;
-
-/** Estimates the size of a file after compression, from blocks at even distances. */
-export function sampleBlocks(files: Files, job: CompressJob): number {
-  const count = blockCount(job);
-  const samples = Math.min(SAMPLES, count);
+/** The share of their size to which blocks shrink. */
+export function sampleBlocks(blocks: Iterable<Uint8Array>): number {
   let [plainBytes, bytes] = [0, 0];
-  for (let i = 0; i < samples; i++) {
-    const block = Math.floor(((i + 0.5) * count) / samples);
-    const plain = readBlocks(files, job, block, block + 1);
-    plainBytes += plain.length;
-    bytes += compressFrame(plain).length;
+  for (const block of blocks) {
+    plainBytes += block.length;
+    bytes += compressFrame(block).length;
   }
-  return 2 * tableBytes(job) + Math.ceil((bytes / plainBytes) * job.plainBytes);
+  return bytes / plainBytes;
 }
 
-/** Runs a `compress_blocks` job, and returns the rows of its blocks. */
+/** Runs a `compress_blocks` job. @param source Its `rest` and its content. */
 export function compressBlocks(
   files: Files,
   job: Extract<CompressJob, { kind: "compress_blocks" }>,
-): BlockRow[] {
-  const { from, to, position } = job;
-  const source = readBlocks(files, job, from, to);
+  source: Uint8Array,
+): JobResult {
+  const { name, from, position } = job;
   const startOf = (block: number): number => plainStart(job, block) - plainStart(job, from);
-  const blocks = Array.from({ length: to - from }, (_, i) => {
-    const plain = source.subarray(startOf(from + i), startOf(from + i + 1));
+  const blocks = [];
+  for (let block = from; block < blockCount(job) && startOf(block + 1) <= source.length; block++) {
+    const plain = source.subarray(startOf(block), startOf(block + 1));
     const frame = compressFrame(plain);
-    return { plain, frame, checksum: crc32(frame) };
-  });
-  if (from === 0) {
-    files.remove(COMPRESS_FILE);
-    files.create(COMPRESS_FILE);
+    blocks.push({ plain, frame, checksum: crc32(frame) });
   }
-  const stored = store(files, position, Buffer.concat(blocks.map(({ frame }) => frame)));
+  if (from === 0) {
+    files.remove(name);
+    files.create(name);
+  }
+  const stored = store(files, name, position, Buffer.concat(blocks.map(({ frame }) => frame)));
   let at = 0;
   const rows = blocks.map(({ plain, frame: { length }, checksum }) => {
     const restored = decodeBlock(stored.subarray(at, at + length), checksum);
-    if (restored === undefined || Buffer.compare(restored, plain) !== 0) throw notStored();
+    if (restored === undefined || Buffer.compare(restored, plain) !== 0) throw notStored(name);
     free(restored);
     at += length;
     return { bytes: length, checksum };
   });
+  const rest = source.slice(startOf(from + rows.length));
   free(source);
-  return rows;
+  return { rows, rest };
 }
 
-/** Runs a `finish_blocks` job. After a crash in it, the plain file exists, or the compressed one is complete, or both. */
+/** Runs a `finish_blocks` job. After a crash in it, the replaced file exists, or the compressed one is complete, or both. */
 export function finishBlocks(
   files: Files,
   job: Extract<CompressJob, { kind: "finish_blocks" }>,
 ): void {
+  const { name, replaces } = job;
   const table = encodeTable(job, job.rows);
   for (const position of [0, job.position])
-    if (Buffer.compare(store(files, position, table), table) !== 0) throw notStored();
+    if (Buffer.compare(store(files, name, position, table), table) !== 0) throw notStored(name);
+  if (replaces === undefined) return;
   // A file that was removed since the last step must not come back.
-  if (files.size(job.name) === undefined)
-    throw new FileError("not_found", `Cannot compress ${job.name}: it was removed`);
-  files.rename(COMPRESS_FILE, compressedName(job.name));
+  if (files.size(replaces) === undefined)
+    throw new FileError("not_found", `Cannot compress ${replaces}: it was removed`);
+  files.rename(name, compressedName(replaces));
   files.syncDirectory();
-  files.remove(job.name);
+  files.remove(replaces);
   files.syncDirectory();
 }
 
-function readBlocks(files: Files, job: CompressJob, from: number, to: number): Uint8Array {
-  const position = plainStart(job, from);
-  const bytes = new Uint8Array(plainStart(job, to) - position);
-  if (files.read(job.name, position, bytes) < bytes.length)
-    throw damaged(`Cannot read ${job.name} at ${position}: it ends early`);
-  return bytes;
-}
-
-/** Writes and syncs a part of the temporary file, and returns what a read finds there. */
-function store(files: Files, position: number, bytes: Uint8Array): Uint8Array {
-  files.write(COMPRESS_FILE, position, bytes);
-  files.sync(COMPRESS_FILE);
+/** Writes and syncs a part of a file, and returns what a read finds there. */
+function store(files: Files, name: string, position: number, bytes: Uint8Array): Uint8Array {
+  if (bytes.length === 0) return bytes;
+  files.write(name, position, bytes);
+  files.sync(name);
   const stored = new Uint8Array(bytes.length);
-  files.read(COMPRESS_FILE, position, stored);
+  files.read(name, position, stored);
   return stored;
 }
 
-const notStored = (): FileError =>
-  damaged(`Cannot use ${COMPRESS_FILE}: it does not return what was written`);
+const notStored = (name: string): FileError =>
+  damaged(`Cannot use ${name}: it does not return what was written`);

@@ -7,15 +7,8 @@ import { crc32 } from "../../lib/checksum.ts";
 import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
 import { RecordCursor } from "../../model/record.ts";
 import { Sieve } from "../compaction/sieve.ts";
-import { damaged, type Files } from "../disk.ts";
-import {
-  encodeArchiveHeader,
-  indexArchive,
-  keptBytes,
-  putKept,
-  SourceWalk,
-  scanArchive,
-} from "../format/archive.ts";
+import { damaged, type Files, type ReadableFiles } from "../disk.ts";
+import { indexArchive, keptBytes, putKept, SourceWalk, scanArchive } from "../format/archive.ts";
 import { fileName } from "../format/files.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import {
@@ -28,9 +21,9 @@ import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
 import type {
   ArchivePlan,
   ArchiveSource,
+  Content,
   DeriveArchiveJob,
   PlanArchiveJob,
-  WriteArchiveJob,
 } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { visitStretches } from "./stretches.ts";
@@ -103,7 +96,7 @@ export function planBytes(plans: readonly ArchivePlan[]): number {
 }
 
 /** A reader for the record batches of a file. */
-export const walkOf = (files: Files, source: ArchiveSource): SourceWalk =>
+export const walkOf = (files: ReadableFiles, source: ArchiveSource): SourceWalk =>
   new SourceWalk(files, fileName(source.sequence, source.kind), WALK_BYTES);
 
 /** Reads and verifies the records of a batch. They are valid until the next read. Throws `FileError` if they are damaged. */
@@ -120,7 +113,7 @@ export function recordsOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
 export const WALK_BYTES = 64 << 10;
 
 /** Runs a `plan_archive` job: lists the record batches that compaction keeps from one file. Throws `FileError` if the file is damaged. */
-export function planArchive(files: Files, job: PlanArchiveJob): ArchivePlan {
+export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchivePlan {
   const floors = new Map<number, number>();
   for (let i = 0; i < job.floors.length; i += 2)
     floors.set(job.floors[i] ?? 0, job.floors[i + 1] ?? 0);
@@ -195,7 +188,7 @@ function cutFirst(walk: SourceWalk, list: number[], floor: number): void {
 }
 
 /** Reads a whole sealed segment or archive. Throws `FileError` if it is damaged. */
-function visitSource(files: Files, source: ArchiveSource, visit: EntryVisitor): void {
+function visitSource(files: ReadableFiles, source: ArchiveSource, visit: EntryVisitor): void {
   if (source.kind === "archive") {
     scanArchive(files, source, visit);
     return;
@@ -209,14 +202,27 @@ function visitSource(files: Files, source: ArchiveSource, visit: EntryVisitor): 
   throw damaged(`Cannot read ${name} at ${result.position}: ${result.fault ?? "it ends early"}`);
 }
 
-/** Runs a `write_archive` job: copies live record batches into a new archive file. Throws `FileError` if records are damaged. */
-export function writeArchive(files: Files, job: WriteArchiveJob): void {
-  const name = fileName(job.sequence, "archive");
-  const isFirst = job.position === SEGMENT_DATA_START;
+/** Returns the plain bytes of a job's content, after `rest`. Throws `FileError` if a source is damaged. */
+export function readContent(
+  files: ReadableFiles,
+  content: Content,
+  rest: Uint8Array = new Uint8Array(0),
+): Uint8Array {
+  const bytes = new Uint8Array(rest.length + content.bytes);
+  bytes.set(rest);
+  const piece = bytes.subarray(rest.length);
+  if ("chunks" in content) putChunks(files, content, piece);
+  else if (files.read(content.name, content.position, piece) < piece.length)
+    throw damaged(`Cannot read ${content.name} at ${content.position}: it ends early`);
+  return bytes;
+}
+
+function putChunks(
+  files: ReadableFiles,
+  job: Extract<Content, { chunks: unknown }>,
+  piece: Uint8Array,
+): void {
   const stride = CHUNK_FIELDS + 1;
-  let length = 0;
-  for (let i = 0; i < job.chunks.length; i += stride) length += plannedBytes(job.chunks, i + 1);
-  const piece = new Uint8Array(length);
   const view = viewOf(piece);
   const header = newEntryHeader();
   const walks = job.sources.map((source) => walkOf(files, source));
@@ -225,7 +231,7 @@ export function writeArchive(files: Files, job: WriteArchiveJob): void {
   for (let i = 0; i < job.chunks.length; i += stride) {
     const chunk = chunkAt(job.chunks, i + 1);
     const walk = walks[job.chunks[i] ?? 0];
-    if (walk === undefined) throw damaged(`Cannot write ${name}: a chunk has no source`);
+    assert(walk !== undefined, "A chunk must have a source");
     const records = recordsOf(walk, chunk);
     const dataStart = at + ENTRY_HEADER_BYTES;
     if (chunk.siftedBytes === 0) piece.set(records, dataStart);
@@ -239,13 +245,6 @@ export function writeArchive(files: Files, job: WriteArchiveJob): void {
     }
     at += putKept(piece, view, at, header, chunk);
   }
-  if (isFirst) {
-    files.remove(name);
-    files.create(name);
-    files.write(name, 0, encodeArchiveHeader(job.sequence, job.bytes, job.clusterId));
-  }
-  files.write(name, job.position, piece);
-  files.sync(name);
 }
 
 /** Runs a `derive_archive` job: verifies a new archive file and writes its index. Throws `FileError` if the archive is damaged. */

@@ -38,6 +38,10 @@ export class DiskJobs {
     this.#pins.add(names);
   }
 
+  isPinned(name: string): boolean {
+    return this.#pins.values().some((pin) => pin.has(name));
+  }
+
   /** Removes the files that no reader pins any more. @param ended The names of a reader that has finished. */
   release(ended?: Pick<ReadonlySet<string>, "has">): void {
     if (ended !== undefined) this.#pins.delete(ended);
@@ -46,8 +50,7 @@ export class DiskJobs {
 
   /** Starts a background file job. Jobs run one at a time, in the order of these calls; only the removal of a pinned file waits. */
   run(job: DiskJob, done: Done): void {
-    const isPinned = (name: string): boolean => this.#pins.values().some((pin) => pin.has(name));
-    if (job.kind === "remove_files" && job.names.some(isPinned)) {
+    if (job.kind === "remove_files" && job.names.some((name) => this.isPinned(name))) {
       this.#postponed.push(() => this.run(job, done));
       return;
     }

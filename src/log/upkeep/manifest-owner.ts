@@ -82,7 +82,7 @@ export class ManifestOwner {
       this.#writes -= 1;
       this.#unwritten.push(then);
       if (error?.kind === "no_space") {
-        this.#space.freeBytes = 0;
+        this.#space.ranOut();
         return undefined;
       }
       if (error !== undefined) throw writeFailed("Cannot write the manifest", error);

@@ -4,7 +4,9 @@
 import { assert } from "../../lib/assert.ts";
 import { KeyCompactor } from "../compaction/key-compactor.ts";
 import { Compressor } from "../compression/compressor.ts";
+import { PlainFiles } from "../compression/plain-files.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
+import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
@@ -14,14 +16,24 @@ import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
 import type { DiskJob } from "../jobs.ts";
-import { archiveOf, type LiveSegment, newSegmentHeader, sealedOf } from "../live-segment.ts";
+import {
+  archiveOf,
+  diskBytesOf,
+  type LiveSegment,
+  nameOf,
+  newSegmentHeader,
+  sealedOf,
+  tailOf,
+} from "../live-segment.ts";
 import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
 import type { Floors } from "../reclaim/live-share.ts";
 import { Reclaimer } from "../reclaim/reclaim.ts";
+import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
 import { DiskJobs } from "./disk-jobs.ts";
+import { isSurvived } from "./lane.ts";
 import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -50,6 +62,7 @@ export class Upkeep {
   /** Called when a compressed file has replaced a plain one, whose space is free once it is closed. */
   onCompressed: (segment: LiveSegment) => void = () => undefined;
   readonly compressor: Compressor;
+  readonly rewriter: Rewriter;
   readonly reclaimer: Reclaimer;
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
@@ -79,6 +92,8 @@ export class Upkeep {
   /** The segment whose index is being written, or whose damage has stopped that. */
   #deriving: LiveSegment | undefined;
   #isMerging = false;
+  #isTrimming = false;
+
   constructor(options: {
     readonly disk: Disk;
     readonly recovered: RecoveredLog;
@@ -97,7 +112,12 @@ export class Upkeep {
     this.#spare = recovered.spare;
     const jobs = new DiskJobs(disk);
     this.jobs = jobs;
-    this.space = new DiskSpace(jobs, disk.files);
+    const { files } = disk;
+    const baseBytes = (): number => this.manifest.current.base?.bytes ?? 0;
+    const space = new DiskSpace({ ...options.limits, jobs, files, segments, baseBytes });
+    this.space = space;
+    if (this.#spare === undefined) space.owed = this.#segmentRoom;
+    for (const segment of recovered.sealed) this.#measure(segment);
     this.manifest = new ManifestOwner(recovered, jobs, this.space, (manifest) =>
       this.#openFiles(manifest),
     );
@@ -107,43 +127,33 @@ export class Upkeep {
     const failed = (error: FileError, segment?: LiveSegment) => this.#jobFailed(error, segment);
     this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed });
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
-    const holds = new LogHolds(segments, this.#tuning, () => this.#isShort);
+    const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
     this.holds = holds;
-    const { segmentBytes } = options.limits;
-    const onDamage = (segment: LiveSegment, message: string) => this.onDamage(segment, message);
-    const shared = { holds, segments, segmentBytes, clusterId, tuning: this.#tuning };
-    this.keys = new KeyCompactor({ ...shared, manifest, randomSalt: options.randomSalt });
-    this.reclaimer = new Reclaimer({
-      ...shared,
-      keys: this.keys,
-      isEnding: () => jobs.isEnding,
-      host: this.host,
-      files: disk.files,
-      changeManifest: (edit, then) => manifest.change(edit, then),
-      reclaimed: (olds) => this.#reclaimed(olds),
-      onDamage,
-    });
-    this.compressor = new Compressor({
-      ...shared,
-      files: disk.files,
-      jobs,
-      manifest,
-      meta: recovered.meta,
-      isSparse: (segment) => this.reclaimer.isSparse(segment),
-      onDamage,
-      onCompressed: (segment) => this.onCompressed(segment),
-    });
+    const parts = {
+      ...{ holds, segments, files, jobs, manifest, space, clusterId, meta: recovered.meta },
+      segmentBytes: options.limits.segmentBytes,
+      tuning: this.#tuning,
+      onDamage: (segment: LiveSegment, message: string) => this.onDamage(segment, message),
+      onReclaimed: (olds: readonly LiveSegment[]) => this.onReclaimed(olds),
+      onCompressed: (segment: LiveSegment) => this.onCompressed(segment),
+    };
+    const rewriter = new Rewriter(parts);
+    this.rewriter = rewriter;
+    this.keys = new KeyCompactor({ ...parts, randomSalt: options.randomSalt });
+    this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
+    const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
+    this.compressor = new Compressor({ ...parts, rewriter, isSparse });
     // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
-  /** Whether the disk has too little free space to accept more records. */
-  get isFull(): boolean {
-    return this.space.freeBytes < this.reserveBytes;
+  get #segmentRoom(): DiskBytes {
+    return new DiskBytes(this.#limits.segmentBytes);
   }
 
-  /** With less free disk space than this, the node refuses new records. Includes room for compaction to write a second state snapshot. */
-  get reserveBytes(): number {
-    return this.#limits.reserveBytes + (this.manifest.current.base?.bytes ?? 0);
+  #measure(segment: LiveSegment): void {
+    const compressed = PlainFiles.of(this.#files).compressedBytes(nameOf(segment));
+    const size = compressed ?? this.#files.size(nameOf(segment)) ?? 0;
+    this.#segments.noteStored(segment, new DiskBytes(size), compressed !== undefined);
   }
 
   /** The last log index that the state snapshot (base) includes. */
@@ -166,18 +176,25 @@ export class Upkeep {
    * Takes the preallocated segment for new writes, because `sealed` is full. Returns undefined if no segment is
    * preallocated yet, or too many sealed segments wait for their index.
    * @param readyIndex Log entries up to this index are committed and synced.
+   * @param isNeeded Whether a write waits for it.
    */
-  takeSpare(sealed: LiveSegment | undefined, readyIndex: number): SegmentHeader | undefined {
+  takeSpare(
+    sealed: LiveSegment | undefined,
+    readyIndex: number,
+    isNeeded: boolean,
+  ): SegmentHeader | undefined {
     if (this.#spare === undefined || !this.#isSpareNamed) {
-      this.#prepareSpare();
+      this.#prepareSpare(isNeeded);
       return undefined;
     }
     // A segment with uncommitted entries gets no index file yet, and must not stall writes either: a new leader commits
     // the entries of earlier terms only by writing another entry after them.
     const ready = this.#underived.filter(({ chain }) => chain.index <= readyIndex);
     if (ready.length >= this.#tuning.underivedMax) return undefined;
+    if (!isNeeded && this.space.isShort) return undefined;
     const spare = this.#spare;
     this.#spare = undefined;
+    this.space.owed = this.#segmentRoom;
     this.#unwritten.active = this.#unwritten.spare;
     if (sealed !== undefined && !sealed.isDerived && !this.#underived.includes(sealed))
       this.#underived.push(sealed);
@@ -218,40 +235,25 @@ export class Upkeep {
     };
   }
 
-  /** Removes files that the manifest no longer lists. */
-  #reclaimed(olds: readonly LiveSegment[]): void {
-    this.onReclaimed(olds);
-    const gone = new Set(olds.map(({ sequence }) => sequence));
-    const names = olds.flatMap(({ sequence, kind }) =>
-      ([kind, "index", "delta"] as const).map((each) => fileName(sequence, each)),
-    );
-    this.jobs.run({ kind: "remove_files", names }, (error) => {
-      if (error !== undefined) return this.#jobFailed(error);
-      // The files are deleted now, so take them off the manifest's list of files to delete. The next manifest write saves this.
-      this.manifest.note(({ incoming }) => ({
-        incoming: incoming.filter((sequence) => !gone.has(sequence)),
-      }));
-      return undefined;
-    });
+  /** Takes the next steps that free disk space. On a short disk one task runs at a time, the one that frees most. */
+  reclaim(nowMs: number, floors: Floors, writtenBytes: number): void {
+    const { compressor, reclaimer } = this;
+    const { isShort } = this.space;
+    const rival = !isShort
+      ? DiskBytes.NONE
+      : compressor.lane.isBusy
+        ? new DiskBytes(Infinity)
+        : compressor.gain();
+    reclaimer.step(nowMs, floors, rival);
+    compressor.step(nowMs, writtenBytes, !isShort || !reclaimer.lane.isBusy);
   }
 
-  /** Takes the next step of compaction, which reclaims disk space. */
-  reclaim(nowMs: number, floors: Floors): void {
-    const { freeBytes } = this.space;
-    const { isBehind: isPaused } = this.compressor;
-    this.reclaimer.step({ nowMs, floors, freeBytes, isShort: this.#isShort, isPaused });
-  }
-
-  /** Takes the next step of compression. @param writtenBytes Bytes appended to the log since it was opened. */
-  compress(nowMs: number, writtenBytes: number): void {
-    if (this.#limits.compresses !== true) return;
-    const { freeBytes } = this.space;
-    this.compressor.step({ nowMs, writtenBytes, freeBytes, isShort: this.#isShort });
-  }
-
-  /** Whether the node refuses new records for lack of disk space, or soon will. */
-  get #isShort(): boolean {
-    return this.isFull || this.space.freeBytes < 2 * this.#limits.reserveBytes;
+  /** Whether work is under way or due after which more space may be free. */
+  get #isFreeing(): boolean {
+    const { compressor, reclaimer } = this;
+    const isPreparing = this.#isTrimming || this.#isMerging || this.#deriving?.isDamaged === false;
+    const isRewriting = reclaimer.lane.isBusy || compressor.lane.isBusy;
+    return isPreparing || isRewriting || compressor.gain().isPositive;
   }
 
   /** The operations that a re-sync, repair or compaction needs to create new files next to those of this log. */
@@ -282,6 +284,7 @@ export class Upkeep {
     fresh.terms.push(...old.terms);
     this.#endDeriving(old);
     this.#segments.replace(old, fresh);
+    this.#measure(fresh);
     this.keys.forget();
     this.manifest.change(this.#listing(fresh, old), () => {
       const names = (["log", "index", "delta"] as const).map((kind) =>
@@ -319,27 +322,51 @@ export class Upkeep {
    * @param appliedIndex A segment gets its offset index and its file of state changes only once it is applied and synced.
    */
   maintain(appliedIndex: number, syncedIndex: number): void {
-    // Background jobs need free disk space for at least one segment. `askRoom` detects when there is enough again.
-    if (this.space.freeBytes < this.#limits.segmentBytes) return;
-    this.manifest.retry();
+    this.#trim();
+    if (this.space.has(DiskBytes.NONE)) this.manifest.retry();
     this.#prepareSpare();
     // A merge begins only between two derivations, and under steady writes the next of those is always due.
     this.#merge();
     this.#derive(Math.min(appliedIndex, syncedIndex));
   }
 
+  /** Cuts the unused end off a segment that the manifest lists with its length. */
+  #trim(): void {
+    const segments = this.#segments;
+    if (this.#isTrimming || this.space.isOut || !segments.sums.tails.isPositive) return;
+    const file = segments
+      .all()
+      .findLast((one) => one.isDerived && one !== this.#deriving && tailOf(one).isPositive);
+    if (file === undefined) return;
+    const tail = tailOf(file);
+    const size = diskBytesOf(file).minus(tail);
+    this.#isTrimming = true;
+    this.jobs.run({ kind: "trim_file", name: nameOf(file), bytes: size.count }, (error) => {
+      this.#isTrimming = false;
+      if (error !== undefined && !isSurvived(error)) return this.#jobFailed(error);
+      // After an error the end stays until the next start, and does not count as space that comes back.
+      if (error === undefined) this.space.free = this.space.free.plus(tail);
+      segments.noteStored(file, size);
+      this.#trim();
+      return undefined;
+    });
+  }
+
   /** Starts a background check of the free disk space. */
   askRoom(): void {
     this.space.ask(() => {
-      if (!this.isFull) this.space.isOut = false;
+      if (!this.space.isFull) this.space.isOut = false;
       this.savedState.retry();
     });
   }
 
-  #prepareSpare(): void {
+  /** @param isNeeded Whether a write waits. Only then does a segment come out of the reserve. */
+  #prepareSpare(isNeeded = false): void {
     if (this.#spare !== undefined || this.#preparing !== undefined) return;
-    // Without this check, preallocation on a full disk would be retried in every event-loop turn while a write waits for a segment.
-    if (this.space.freeBytes < this.#limits.segmentBytes) return;
+    const { space } = this;
+    if ((space.isFull && !isNeeded) || !space.has(this.#segmentRoom)) return;
+    // A follower that catches up would otherwise take the room in which its files can be compressed.
+    if (!space.has(this.#segmentRoom.times(2)) && this.#isFreeing) return;
     const header = newSegmentHeader(
       this.manifest.allocate(),
       { segmentBytes: this.#limits.segmentBytes, randomSalt: this.#randomSalt },
@@ -351,6 +378,7 @@ export class Upkeep {
 
   /** Fills the next segment with zeros from `position` on, in steps, so that saving a Raft vote waits for one step at most. */
   #preparePart(header: SegmentHeader, position: number): void {
+    const { space } = this;
     const name = fileName(header.sequence, "log");
     const job: DiskJob = {
       kind: "prepare_segment",
@@ -364,6 +392,8 @@ export class Upkeep {
       const next = position + this.#tuning.prepareJobBytes;
       this.#unwritten.spare = result?.isUnwritten === true;
       if (error === undefined && !this.#unwritten.spare && next < header.fileBytes) {
+        const part = new DiskBytes(next - position);
+        [space.free, space.owed] = [space.free.minus(part), space.owed.minus(part)];
         // Recovery removes a segment whose preallocation has not ended.
         if (!this.jobs.isEnding) this.#preparePart(header, next);
         return undefined;
@@ -372,7 +402,7 @@ export class Upkeep {
         this.#preparing = undefined;
         this.#spare = header;
         this.#isSpareNamed = false;
-        this.space.freeBytes = result?.freeBytes ?? this.space.freeBytes;
+        [space.free, space.owed] = [new DiskBytes(result?.freeBytes ?? 0), DiskBytes.NONE];
         this.manifest.save(() => {
           this.#isSpareNamed = true;
         });
@@ -380,7 +410,8 @@ export class Upkeep {
       }
       if (error.kind !== "no_space") throw writeFailed("Cannot prepare a segment", error);
       // The disk is full: remove the partly preallocated segment and try again later.
-      this.space.freeBytes = 0;
+      space.ranOut();
+      space.owed = this.#segmentRoom;
       this.jobs.run({ kind: "remove_files", names: [name] }, () => {
         this.#preparing = undefined;
         return undefined;
@@ -393,6 +424,9 @@ export class Upkeep {
     const segment = this.#underived[0];
     if (segment === undefined || this.#deriving !== undefined) return;
     if (segment.chain.index > readyIndex) return;
+    // Its index and its state changes take no more than what is not a record in it.
+    const recordBytes = [...segment.index.ranges()].reduce((sum, { bytes }) => sum + bytes, 0);
+    if (!this.space.has(new DiskBytes(segment.position - recordBytes))) return;
     this.#deriving = segment;
     const { sequence, salt, position, previous, chain } = segment;
     const job: DiskJob = {
@@ -410,7 +444,7 @@ export class Upkeep {
       if (this.#deriving !== segment) return undefined;
       if (error?.kind === "no_space") {
         this.#deriving = undefined;
-        this.space.freeBytes = 0;
+        this.space.ranOut();
         return undefined;
       }
       if (error !== undefined) return this.#jobFailed(error, segment);
@@ -421,6 +455,7 @@ export class Upkeep {
         const index = bytes && IndexFile.open(bytes, sequence, this.#clusterId);
         if (index !== undefined) segment.index = index;
         this.#endDeriving(segment);
+        this.#trim();
       });
       return undefined;
     });
@@ -477,6 +512,9 @@ export class Upkeep {
       unmerged.length > this.#tuning.mergeDeltasMax ||
       (bytes > this.#tuning.mergeBytesMin && bytes > (this.manifest.current.base?.bytes ?? 0) / 4);
     if (!isDue) return;
+    const sources = new DiskBytes(bytes + (this.manifest.current.base?.bytes ?? 0));
+    // The result is no larger than its sources, and much smaller after deletions, so a segment's room is worth a try.
+    if (!this.space.has(sources) && !this.space.has(this.#segmentRoom)) return;
     this.#isMerging = true;
     const sequence = this.manifest.allocate();
     const replaced = this.manifest.current.base;
@@ -491,12 +529,15 @@ export class Upkeep {
     this.jobs.run(job, (error, result) => {
       if (error?.kind === "no_space") {
         this.#isMerging = false;
-        this.space.freeBytes = 0;
+        this.space.ranOut();
+        this.jobs.removeFiles([fileName(sequence, "base")]);
         return undefined;
       }
       if (error !== undefined) return this.#jobFailed(error);
       assert(result?.base !== undefined, "A merge must return a base");
       const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
+      const room = this.space.room(sources);
+      room.use(new DiskBytes(base.bytes));
       const edit: ManifestEdit = () => ({ base });
       this.manifest.change(edit, () => {
         this.#isMerging = false;
@@ -505,7 +546,7 @@ export class Upkeep {
         // The order matters: the new snapshot is synced, then the manifest is written, then the merged state files are removed.
         const names = deltaSequences.map((delta) => fileName(delta, "delta"));
         if (replaced !== null) names.push(fileName(replaced.sequence, "base"));
-        this.jobs.removeFiles(names);
+        this.jobs.run({ kind: "remove_files", names }, () => void room.end());
       });
       return undefined;
     });
@@ -517,7 +558,7 @@ export class Upkeep {
       {
         kind: "replace_file",
         name: META_FILE,
-        bytes: encodeChecked(this.compressor.stamped(meta)),
+        bytes: encodeChecked(this.rewriter.stamped(meta)),
       },
       (error) => {
         // On a full disk the old `meta.json` stays. The node writes the new one at its next start.

@@ -58,7 +58,7 @@ export class RecordRepairs {
     if (!log.mayKeepRecordsAlone(damaged)) {
       // The damaged segment's log entries are needed until a full state snapshot includes their state changes. If the segment's
       // file of state changes was never written, no snapshot can include them, so the repair is impossible.
-      if (damaged.isDerived) log.wantBase();
+      if (damaged.isDerived) log.reclaimer.wantsBase = true;
       else log.giveUp(damaged, "no peer has its entries");
       return;
     }

@@ -29,7 +29,7 @@ function written(
   }
   node.good(node.broker.deleteBefore({ topic: "quiet", partition: 0, beforeOffset: 2 }));
   if (mergeBytesMin === 1) node.good(node.broker.deleteTopic(node.broker.topic("busy")!));
-  node.replica.log.reclaimNow();
+  node.replica.log.reclaimer.hurry();
   for (let i = 0; i < 5; i++) node.rest();
   return ByteFiles.copyOf(node.disk.files);
 }

@@ -76,7 +76,7 @@ export class CompressedFiles {
     const candidates = () =>
       voters.flatMap((node) =>
         (node.replica?.log.segments.all() ?? [])
-          .filter(({ compressedBytes }) => compressedBytes !== undefined)
+          .filter(({ isCompressed }) => isCompressed)
           .map((file) => ({ node, file, log: node.replica?.log })),
       );
     const endMs = world.now + WAIT_MS;
@@ -86,7 +86,7 @@ export class CompressedFiles {
     if (found.length === 0) return;
     const { node, file, log } = found[this.#prng.below(found.length)] as (typeof found)[number];
     const name = compressedName(nameOf(file));
-    const position = this.#prng.below(file.compressedBytes ?? 0);
+    const position = this.#prng.below(file.stored?.count ?? 0);
     world.trace.about(node, "rot", `${name} at ${position}`);
     node.disk.files.file(name).flipBit(position);
     node.hasRot = true;

@@ -184,7 +184,7 @@ export class ClusterNode {
       this.#node?.turn();
     } else if (this.reclaimMs <= now) {
       this.reclaimMs = now + RECLAIM_MS;
-      if (this.#world.plan.isHurried) this.replica?.log.reclaimNow();
+      if (this.#world.plan.isHurried) this.replica?.log.reclaimer.hurry();
     }
   }
 

@@ -53,7 +53,7 @@ export function evictEarly(store: SimBucket, { log, self }: Replica): void {
   const reclaim = log.reclaim.bind(log);
   const seen = new Set<string>();
   const ends = new Map<number, number>();
-  log.reclaim = (nowMs, { floorOf, version }) => {
+  log.reclaim = (nowMs, { floorOf, version }, mayCompress) => {
     for (const [key, bytes] of store.objects) {
       if (seen.has(key) || !key.startsWith(packFolder(self.clusterId))) continue;
       seen.add(key);
@@ -62,9 +62,13 @@ export function evictEarly(store: SimBucket, { log, self }: Replica): void {
       for (const [partition, { nextOffset }] of head?.rows.entries() ?? [])
         ends.set(partitionKey(head?.topicId ?? 0, partition), nextOffset);
     }
-    reclaim(nowMs, {
-      floorOf: (key) => Math.max(floorOf(key), ends.get(key) ?? 0),
-      version: version + seen.size,
-    });
+    reclaim(
+      nowMs,
+      {
+        floorOf: (key) => Math.max(floorOf(key), ends.get(key) ?? 0),
+        version: version + seen.size,
+      },
+      mayCompress,
+    );
   };
 }

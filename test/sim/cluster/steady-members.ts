@@ -48,7 +48,7 @@ export class SteadyMembers {
   }
 
   #stores({ featureLevel, replica }: Broker): boolean {
-    this.#wasOut ||= replica.log.isOut;
+    this.#wasOut ||= replica.log.space.isOut;
     return featureLevel >= FEATURE.storedGroups && !this.#wasOut;
   }
 

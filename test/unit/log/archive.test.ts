@@ -4,6 +4,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { FileError } from "../../../src/log/disk.ts";
 import {
+  encodeArchiveHeader,
   encodeKept,
   endOfKept,
   indexArchive,
@@ -13,16 +14,33 @@ import { fileName } from "../../../src/log/format/files.ts";
 import { IndexFile, partitionKey } from "../../../src/log/format/offset-index.ts";
 import { ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
 import type { ArchiveSource } from "../../../src/log/jobs.ts";
-import {
-  CHUNK_FIELDS,
-  deriveArchive,
-  planArchive,
-  writeArchive,
-} from "../../../src/log/reclaim/archive-jobs.ts";
+import { CHUNK_FIELDS, deriveArchive, planArchive } from "../../../src/log/reclaim/archive-jobs.ts";
+import { pieceBytes } from "../../../src/log/reclaim/pieces.ts";
+import { runJob } from "../../../src/log/run-job.ts";
 import { CommandCursor } from "../../../src/model/command-codec.ts";
 import { logDirectory } from "../../support/log/log-directory.ts";
 import { CLUSTER_ID, encodeRecords, SegmentBuilder } from "../../support/log/segment-builder.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
+
+/** Runs the job that writes these batches at a position of an archive of `bytes`. */
+function write(
+  files: SimDirectory,
+  sequence: number,
+  bytes: number,
+  position: number,
+  fields: number[],
+  sources: readonly ArchiveSource[],
+) {
+  const chunks = Float64Array.from(fields);
+  const isFirst = position === SEGMENT_DATA_START;
+  runJob(files, {
+    kind: "write_archive",
+    name: fileName(sequence, "archive"),
+    position: isFirst ? 0 : position,
+    rest: isFirst ? encodeArchiveHeader(sequence, bytes, CLUSTER_ID) : new Uint8Array(),
+    content: { chunks, sources, bytes: pieceBytes(chunks) },
+  });
+}
 
 const SEQUENCE = 9;
 const value = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -79,15 +97,7 @@ function move(
   const bytes = chunks.reduce((sum, fields) => sum + lengthOf(fields), SEGMENT_DATA_START);
   let position = SEGMENT_DATA_START;
   for (const fields of chunks) {
-    writeArchive(files, {
-      kind: "write_archive",
-      sequence: SEQUENCE,
-      clusterId: CLUSTER_ID,
-      bytes,
-      position,
-      chunks: Float64Array.from(fields),
-      sources,
-    });
+    write(files, SEQUENCE, bytes, position, fields, sources);
     position += lengthOf(fields);
   }
   return position;
@@ -177,15 +187,7 @@ describe("moving records", () => {
     const chunks: number[] = [];
     for (let i = 0; i < plan.chunks.length; i += CHUNK_FIELDS)
       chunks.push(0, ...plan.chunks.subarray(i, i + CHUNK_FIELDS));
-    writeArchive(files, {
-      kind: "write_archive",
-      sequence: SEQUENCE + 1,
-      clusterId: CLUSTER_ID,
-      bytes: validBytes,
-      position: SEGMENT_DATA_START,
-      chunks: Float64Array.from(chunks),
-      sources: [source],
-    });
+    write(files, SEQUENCE + 1, validBytes, SEGMENT_DATA_START, chunks, [source]);
 
     expect(files.map(fileName(SEQUENCE + 1, "archive"))?.slice(SEGMENT_DATA_START)).toEqual(before);
   });

@@ -3,8 +3,8 @@
 import { describe, expect, test } from "bun:test";
 import { DamagedRecords } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { COMPRESS_FILE } from "../../../src/log/compression/compress-jobs.ts";
 import { readTable } from "../../../src/log/compression/plain-files.ts";
+import { COMPRESS_FILE } from "../../../src/log/compression/steps.ts";
 import { type BlockTable, blockCount, plainName } from "../../../src/log/format/compressed.ts";
 import { backupOf, inspectLog, PlainFiles, planRepair } from "../../../src/log/mod.ts";
 import { readMeta } from "../../../src/log/recovery/identity.ts";
@@ -91,7 +91,8 @@ describe("compression", () => {
     }
     const { log } = node.replica;
     expect(log.counts.savedBytes).toBeGreaterThan(200_000);
-    expect(log.segmentBytes).toBe(segmentBytes - log.counts.savedBytes);
+    // The plain files were rounded up to whole pages.
+    expect(segmentBytes - log.counts.savedBytes - log.segmentBytes).toBeWithin(0, 2 * 4096);
     expect(log.storedBytes).toBe(storedBytes);
     const backup = (files: Parameters<typeof backupOf>[0]): number | bigint =>
       Bun.hash(Buffer.concat(Array.from(backupOf(files, {}), (piece) => piece.slice())));
@@ -177,7 +178,6 @@ describe("compression", () => {
     const node = pass(plain.restarted({ limits }));
     expect(compressedIn(node)).toEqual([]);
     node.disk.files.freeBytesLimit = 200_000;
-    pass(node, 1500);
     expect(node.refusedProduce(topicId, "one")).toBe("disk_full");
     pass(node, 8000);
     expect(node.produce(topicId, "one")).toBe(RECORDS);

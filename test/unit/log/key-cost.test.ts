@@ -5,6 +5,7 @@ import { Prng } from "../../../src/lib/prng.ts";
 import { succeed } from "../../../src/lib/result.ts";
 import { SPILL_FILE } from "../../../src/log/compaction/key-spill.ts";
 import { FileError } from "../../../src/log/disk.ts";
+import { DiskBytes } from "../../../src/log/disk-bytes.ts";
 import { planArchive, sourceOf } from "../../../src/log/reclaim/archive-jobs.ts";
 import { stretchesOf } from "../../../src/log/reclaim/stretches.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -206,7 +207,9 @@ test("a pass whose temporary file has room for only some windows still removes e
   const tick = keys.tick.bind(keys);
   using creations = spyOn(node.disk.files, "create");
   // The space ends after the second window.
-  using _ = spyOn(keys, "tick").mockImplementation((nowMs) => tick(nowMs, 3.5 * 24 * 1024));
+  using _ = spyOn(keys, "tick").mockImplementation((nowMs) =>
+    tick(nowMs, new DiskBytes(3.5 * 24 * 1024)),
+  );
   compactAll(node);
   expect(creations).toHaveBeenCalledWith(SPILL_FILE);
   expect(node.texts(table)).toEqual(newest);

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { FileError } from "../../../src/log/disk.ts";
 import { EMPTY_MANIFEST, type Manifest, readManifest } from "../../../src/log/format/manifest.ts";
 import { CHAIN_START } from "../../../src/log/format/segment.ts";
+import { SegmentSet } from "../../../src/log/segment-set.ts";
 import { DiskJobs } from "../../../src/log/upkeep/disk-jobs.ts";
 import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
 import { DiskSpace } from "../../../src/log/upkeep/space.ts";
@@ -13,7 +14,9 @@ function ownerOf(manifest: Manifest) {
   const disk = simDisk();
   const jobs = new DiskJobs(disk);
   const recovered = { manifest, nextSequence: 10 };
-  const owner = new ManifestOwner(recovered, jobs, new DiskSpace(jobs, disk.files), () => []);
+  const sizes = { segmentBytes: 0, reserveBytes: 0, baseBytes: () => 0 };
+  const space = new DiskSpace({ jobs, files: disk.files, segments: new SegmentSet(), ...sizes });
+  const owner = new ManifestOwner(recovered, jobs, space, () => []);
   return { disk, jobs, owner };
 }
 

@@ -165,7 +165,7 @@ test("a repair that ends while reclaiming writes the manifest keeps the new comp
     due = view;
   };
   fillWithDead(cluster, 4);
-  log.wantBase();
+  log.reclaimer.wantsBase = true;
   cluster.pass(1000);
   const { name, middle } = archiveOf(node);
   node.disk.corruptSyncedSector(name, middle);

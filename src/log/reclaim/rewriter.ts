@@ -1,0 +1,351 @@
+// The one writer of files that replace others. Reclaiming, merging, purges and compaction by key choose records, and this writes
+// them to an archive, compressed at once where that pays. Then it updates the manifest, and removes the old files.
+
+import { assert } from "../../lib/assert.ts";
+import type { SieveOrder } from "../compaction/sieve-order.ts";
+import {
+  COMPRESS_FILE,
+  compressFile,
+  estimate,
+  type Steps,
+  sizeAt,
+  writeBlocks,
+} from "../compression/steps.ts";
+import { FileError, type Files } from "../disk.ts";
+import { DiskBytes } from "../disk-bytes.ts";
+import { encodeArchiveHeader } from "../format/archive.ts";
+import { compressedName } from "../format/compressed.ts";
+import { writeFailed } from "../format/damage.ts";
+import { COMPRESSED_FORMAT, fileName } from "../format/files.ts";
+import type { Manifest } from "../format/manifest.ts";
+import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
+import { IndexFile } from "../format/offset-index.ts";
+import { CHAIN_START, SEGMENT_DATA_START } from "../format/segment.ts";
+import type { ArchivePlan, BlockLayout, Content } from "../jobs.ts";
+import {
+  archiveOf,
+  diskBytesOf,
+  hasEntries,
+  type LiveSegment,
+  nameOf,
+  openArchive,
+} from "../live-segment.ts";
+import type { SegmentSet } from "../segment-set.ts";
+import type { LogTuning } from "../tuning.ts";
+import type { DiskJobs } from "../upkeep/disk-jobs.ts";
+import { isSurvived, type Task } from "../upkeep/lane.ts";
+import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
+import { verifyJobOf } from "../upkeep/scrubber.ts";
+import type { DiskSpace, Room } from "../upkeep/space.ts";
+import { planBytes, sourceOf } from "./archive-jobs.ts";
+import { pieceBytes, piecesOf, samplesOf } from "./pieces.ts";
+
+/** The parts of a log that its background work shares. */
+export interface LogParts {
+  readonly segments: SegmentSet;
+  readonly files: Files;
+  readonly jobs: DiskJobs;
+  readonly manifest: ManifestOwner;
+  readonly space: DiskSpace;
+  readonly meta: Meta;
+  readonly segmentBytes: number;
+  readonly tuning: LogTuning;
+  readonly onDamage: (file: LiveSegment, message: string) => void;
+  /** Called with files that have left the log, and with a plain file that a compressed one has replaced, to close them. */
+  readonly onReclaimed: (olds: readonly LiveSegment[]) => void;
+  readonly onCompressed: (file: LiveSegment) => void;
+}
+
+/** The records that remain of adjacent files: a plan for each. */
+interface Choice {
+  readonly olds: readonly LiveSegment[];
+  readonly plans: readonly ArchivePlan[];
+  /** For records that compaction by key has sifted. */
+  readonly order?: SieveOrder;
+}
+
+/** Rewrites the files of one log. */
+export class Rewriter {
+  /** Counts since startup: replacements, the files that they removed, and the disk space that they freed. */
+  readonly probe = { runs: 0, files: 0, bytes: 0 };
+  /** Whether plain files may become compressed ones. */
+  compresses = false;
+  /** Memory of the sources that are kept decompressed. */
+  memoryBytes = 0;
+  readonly #parts: LogParts;
+  /** The version that `meta.json` has, or is about to get. */
+  #format: number;
+  #isFormatSaved: boolean;
+  /** The files whose last rewrite has failed: when the next may begin, and after how many failures. */
+  #rests = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
+
+  constructor(parts: LogParts) {
+    this.#parts = parts;
+    this.#format = parts.meta.format;
+    this.#isFormatSaved = this.#format >= COMPRESSED_FORMAT;
+  }
+
+  /** The content for `meta.json`, whose version must not fall once a file may be compressed. */
+  stamped(meta: Meta): Meta {
+    return { ...meta, format: Math.max(meta.format, this.#format) };
+  }
+
+  /** Must run before a compressed file appears. */
+  *formatSteps(): Steps {
+    if (this.#isFormatSaved) return;
+    this.#format = COMPRESSED_FORMAT;
+    const bytes = encodeChecked(this.stamped(this.#parts.meta));
+    yield { kind: "replace_file", name: META_FILE, bytes };
+    this.#isFormatSaved = true;
+  }
+
+  /** Whether a rewrite of a file may begin. */
+  mayRewrite(file: LiveSegment, nowMs: number): boolean {
+    const isRested = nowMs >= (this.#rests.get(file)?.untilMs ?? nowMs);
+    return isRested && !file.isDamaged && this.#isListed(file) && this.wouldFree(file);
+  }
+
+  /** A file that a backup or a transfer has open keeps its space. A short disk has no room for a second form of it. */
+  wouldFree(file: LiveSegment): boolean {
+    return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
+  }
+
+  /** Lets the files that have failed be tried again at once. */
+  wake(): void {
+    this.#rests = new WeakMap();
+  }
+
+  /** Handles the end of a task by an exception. Its files rest, longer each time. Throws unless the node can go on. */
+  failed(error: unknown, olds: readonly LiveSegment[], nowMs: number): void {
+    const { segments, tuning, onDamage } = this.#parts;
+    if (!(error instanceof FileError)) throw error;
+    if (!isSurvived(error)) throw writeFailed("Cannot rewrite a file", error);
+    for (const old of olds) {
+      const failures = Math.min(this.#rests.get(old)?.failures ?? 0, 3);
+      const untilMs = nowMs + tuning.reclaimAgainMs * 2 ** failures;
+      this.#rests.set(old, { untilMs, failures: failures + 1 });
+      const isBlamed = error.kind !== "no_space" && error.message.includes(nameOf(old));
+      if (isBlamed && segments.has(old) && this.#isListed(old)) onDamage(old, error.message);
+    }
+  }
+
+  #isListed({ isRepairing, sequence }: LiveSegment): boolean {
+    return !isRepairing && !this.#parts.manifest.current.incoming.includes(sequence);
+  }
+
+  #assertUnchanged(olds: readonly LiveSegment[]): void {
+    if (!olds.every((old) => this.#parts.segments.has(old) && this.#isListed(old)))
+      throw new FileError("not_found", "A file was replaced during its rewrite");
+  }
+
+  /** Keeps the compressed ones of these files decompressed for the following jobs, in place of those before. */
+  keep(olds: readonly LiveSegment[]): void {
+    const { jobs, tuning } = this.#parts;
+    const compressed = olds.filter(({ isCompressed }) => isCompressed);
+    const bytes = compressed.reduce((sum, { position }) => sum + position, 0);
+    const kept = bytes <= tuning.rewriteMemoryBytes ? compressed : [];
+    if (kept.length === 0 && this.memoryBytes === 0) return;
+    this.memoryBytes = kept.length === 0 ? 0 : bytes;
+    const sources = new Map(kept.map((old) => [nameOf(old), this.#layoutOf(old.position)]));
+    jobs.run({ kind: "keep_sources", sources }, () => undefined);
+  }
+
+  #layoutOf(plainBytes: number): BlockLayout {
+    return { plainBytes, blockBytes: this.#parts.tuning.compressBlockBytes };
+  }
+
+  /** Replaces a file by its compressed form, with the same positions. Returns its size; undefined if it does not shrink. */
+  *compress(file: LiveSegment): Task<DiskBytes | undefined> {
+    const { files, jobs, segments, space, tuning, onCompressed } = this.#parts;
+    const name = nameOf(file);
+    const room = space.room(diskBytesOf(file));
+    const plainBytes = Math.max(file.position, files.size(name) ?? 0);
+    let size: DiskBytes | undefined;
+    try {
+      size = yield* compressFile(name, plainBytes, tuning, { room, check: this.#check(file) });
+      if (size === undefined) return undefined;
+      segments.noteStored(file, size, true);
+      onCompressed(file);
+      return size;
+    } finally {
+      if (size === undefined) jobs.removeFiles([COMPRESS_FILE]);
+      room.end();
+    }
+  }
+
+  *#check(file: LiveSegment): Steps {
+    // The file is in the page cache by now, so this job is short.
+    yield verifyJobOf(file, this.#parts.meta.clusterId);
+    yield* this.formatSteps();
+    this.#assertUnchanged([file]);
+  }
+
+  /** Replaces files by an archive of the chosen records. Returns it; undefined if no record remains. Throws `FileError`. */
+  *rewrite(choice: Choice): Task<LiveSegment | undefined> {
+    const { manifest, space } = this.#parts;
+    const { olds, plans } = choice;
+    const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
+    const sequence = manifest.allocate();
+    let archive: LiveSegment | undefined;
+    try {
+      if (planBytes(plans) > 0) archive = yield* this.#archive(choice, sequence, room);
+      this.#assertUnchanged(olds);
+    } catch (error) {
+      this.#remove([{ sequence, kind: "archive" }], room);
+      throw error;
+    }
+    yield (then) => this.replace(olds, archive, then, room);
+    return archive;
+  }
+
+  #indexesOf(olds: readonly Pick<LiveSegment, "sequence">[]): DiskBytes {
+    const sizes = olds.map(({ sequence }) => this.#parts.files.size(fileName(sequence, "index")));
+    return DiskBytes.sum(sizes.map((size = 0) => new DiskBytes(size)));
+  }
+
+  *#archive({ olds, plans, order }: Choice, sequence: number, room: Room): Task<LiveSegment> {
+    const {
+      files,
+      manifest,
+      meta: { clusterId },
+      tuning,
+    } = this.#parts;
+    const validBytes = SEGMENT_DATA_START + planBytes(plans);
+    const layout = this.#layoutOf(validBytes);
+    const sources = olds.map((old) => sourceOf(old, clusterId));
+    const contentOf = (chunks: Float64Array): Content => ({
+      chunks,
+      sources,
+      order,
+      bytes: pieceBytes(chunks),
+    });
+    const compressed = yield* this.#compressedSize(olds, layout, () =>
+      samplesOf(plans, layout.blockBytes).map(contentOf),
+    );
+    let stored = new DiskBytes(validBytes);
+    room.take((compressed ?? stored).plus(this.#indexesOf(olds)));
+    yield (then) =>
+      manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
+    const isDecompressing = this.memoryBytes === 0 && olds.some(({ isCompressed }) => isCompressed);
+    const pieces = piecesOf(
+      plans,
+      tuning.reclaimPieceBytes,
+      isDecompressing ? layout.blockBytes : 0,
+    );
+    const name = fileName(sequence, "archive");
+    const head = encodeArchiveHeader(sequence, validBytes, clusterId);
+    if (compressed === undefined) yield* writePlain(name, head, pieces.map(contentOf), room);
+    else {
+      yield* this.formatSteps();
+      const target = { ...layout, name: compressedName(name) };
+      const { size, finish } = yield* writeBlocks(target, head, pieces.map(contentOf), room);
+      yield finish;
+      stored = size;
+    }
+    yield { kind: "derive_archive", sequence, clusterId, validBytes };
+    room.use(stored.plus(this.#indexesOf([{ sequence }])));
+    const bytes = files.map(fileName(sequence, "index"));
+    const index = bytes && IndexFile.open(bytes, sequence, clusterId);
+    assert(index !== undefined, "An index that was just written must be readable");
+    const [firstIndex, lastIndex] = [olds[0]?.firstIndex ?? 0, olds.at(-1)?.chain.index ?? 0];
+    const archive = openArchive({ sequence, firstIndex, lastIndex, validBytes }, index);
+    return { ...archive, stored, isCompressed: compressed !== undefined };
+  }
+
+  /** The expected size of an archive that should be compressed; undefined if it should be plain. */
+  *#compressedSize(
+    olds: readonly LiveSegment[],
+    layout: BlockLayout,
+    samples: () => readonly Content[],
+  ): Steps<DiskBytes | undefined> {
+    const { compressShareMax } = this.#parts.tuning;
+    const plain = new DiskBytes(layout.plainBytes);
+    if (olds.every(({ isCompressed }) => isCompressed)) {
+      const blocks = olds.map((old) =>
+        diskBytesOf(old).minus(sizeAt(this.#layoutOf(old.position), 0)),
+      );
+      const expanded = new DiskBytes(olds.reduce((sum, { position }) => sum + position, 0));
+      const size = sizeAt(layout, Math.max(0, DiskBytes.sum(blocks).shareOf(expanded)));
+      // It stays compressed, unless so little remains that the tables would make it larger.
+      return size.isBelow(plain.times(Math.max(1, compressShareMax))) ? size : undefined;
+    }
+    if (!this.compresses) return undefined;
+    const size = yield* estimate(layout, samples());
+    return plain.times(compressShareMax).isBelow(size) ? undefined : size;
+  }
+
+  /** Lets an archive take the place of adjacent files. Without one, any files can go. Calls `then` when that is durable. */
+  replace(
+    olds: readonly LiveSegment[],
+    archive: LiveSegment | undefined,
+    then: () => void,
+    room: Room = this.#parts.space.room(DiskBytes.NONE),
+  ): void {
+    const { manifest, segments, onReclaimed } = this.#parts;
+    manifest.note((newest) => replacing(newest, olds, archive));
+    const compacted = manifest.current.compacted ?? CHAIN_START;
+    manifest.save(() => {
+      const freed = DiskBytes.sum(olds.map(diskBytesOf));
+      this.probe.runs += 1;
+      this.probe.files += olds.length;
+      this.probe.bytes += Math.max(0, (archive ? freed.minus(diskBytesOf(archive)) : freed).count);
+      if (archive !== undefined) segments.reclaim(olds, archive, compacted);
+      else for (const old of olds) segments.reclaim([old], undefined, compacted);
+      onReclaimed(olds);
+      this.#remove(olds, room);
+      then();
+    });
+  }
+
+  /** Removes files that the manifest marks for deletion. */
+  #remove(olds: readonly Pick<LiveSegment, "sequence" | "kind">[], room: Room): void {
+    const { jobs, manifest } = this.#parts;
+    const gone = new Set(olds.map(({ sequence }) => sequence));
+    const names = olds.flatMap(({ sequence, kind }) =>
+      ([kind, "index", "delta"] as const).map((each) => fileName(sequence, each)),
+    );
+    jobs.run({ kind: "remove_files", names }, (error) => {
+      if (error !== undefined) throw writeFailed("Cannot maintain the log's files", error);
+      manifest.note(({ incoming }) => ({ incoming: incoming.filter((one) => !gone.has(one)) }));
+      room.end();
+      return undefined;
+    });
+  }
+}
+
+function* writePlain(
+  name: string,
+  head: Uint8Array,
+  contents: Iterable<Content>,
+  room: Room,
+): Steps {
+  let [position, rest] = [0, head];
+  for (const content of contents) {
+    yield { kind: "write_archive", name, position, rest, content };
+    position += rest.length + content.bytes;
+    rest = new Uint8Array(0);
+    room.use(new DiskBytes(position));
+  }
+}
+
+/** The fields of `manifest` that change when `archive`, if there is one, takes the place of `olds`. */
+function replacing(
+  manifest: Manifest,
+  olds: readonly LiveSegment[],
+  archive: LiveSegment | undefined,
+): Pick<Manifest, "segments" | "archives" | "compacted" | "incoming"> {
+  const gone = new Set(olds.map(({ sequence }) => sequence));
+  let { compacted } = manifest;
+  for (const old of olds) {
+    const isLater = old.chain.index > (compacted?.index ?? 0);
+    if (old.kind === "log" && hasEntries(old) && isLater) compacted = old.chain;
+  }
+  const archives = manifest.archives.filter(({ sequence }) => !gone.has(sequence));
+  if (archive !== undefined) archives.push(archiveOf(archive));
+  return {
+    segments: manifest.segments.filter(({ sequence }) => !gone.has(sequence)),
+    archives: archives.sort((left, right) => left.firstIndex - right.firstIndex),
+    compacted,
+    incoming: [...manifest.incoming.filter((noted) => noted !== archive?.sequence), ...gone],
+  };
+}

@@ -5,6 +5,7 @@
 //   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
 //   --family               simulates clusters in one bucket that are restored, taken over and copied
 //   --watch                simulates a cluster with a faulty bucket, and compares its reports with restores
+//   --disks                simulates nodes whose small disks fill up, are freed and are replaced
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --NAME, --no-NAME      turns a feature on or off, whatever the seed draws
 //   --all, --plain         turns all other features on, or off
@@ -15,6 +16,9 @@ import { CLUSTER_FEATURES } from "./cluster/features.ts";
 import { runClusterSeed } from "./cluster/run-seed.ts";
 import { CLUSTER_PLANTED } from "./cluster/sightings.ts";
 import { COMPRESSION } from "./compression.ts";
+import { DISK_FEATURES } from "./disks/plan.ts";
+import { DISK_PLANTED } from "./disks/planted.ts";
+import { runDiskSeed } from "./disks/world.ts";
 import { FAMILY_PLANTED, runFamilySeed } from "./family/world.ts";
 import { type Chances, Meetings, overridesOf } from "./features.ts";
 import { LISTENER_FEATURES } from "./listeners/features.ts";
@@ -43,6 +47,7 @@ const SIMULATORS: Record<string, Simulator> = {
   listeners: { run: runListenerSeed, chances: LISTENER_FEATURES, bugs: LISTENER_PLANTED },
   family: { run: runFamilySeed, chances: COMPRESSION, bugs: FAMILY_PLANTED },
   watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
+  disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
   usage: { run: runUsageSeed, chances: COMPRESSION, bugs: USAGE_PLANTED },
 };
 

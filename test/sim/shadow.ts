@@ -227,10 +227,18 @@ export class Shadow {
   }
 }
 
-/** Creates a record value that contains the id of its write. All other bytes are derived from that id. */
-export function contentOf(writeId: number, index: number, bytes: number): Uint8Array {
+/**
+ * Creates a record value that contains the id of its write. All other bytes are derived from that id.
+ * @param noise The share of them that does not compress.
+ */
+export function contentOf(writeId: number, index: number, bytes: number, noise = 0): Uint8Array {
   const value = new Uint8Array(Math.max(8, bytes));
-  for (let i = 8; i < value.length; i++) value[i] = (writeId * 31 + index * 7 + i * 13) & 255;
+  const noiseEnd = Math.ceil(noise * value.length);
+  let state = Math.imul(writeId, 0x9e_37_79_b1) + index;
+  for (let i = 8; i < value.length; i++) {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) | 0;
+    value[i] = i < noiseEnd ? state >>> 24 : writeId * 31 + index * 7 + i * 13;
+  }
   new DataView(value.buffer).setUint32(0, writeId, true);
   new DataView(value.buffer).setUint32(4, index, true);
   return value;

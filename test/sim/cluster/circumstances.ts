@@ -50,6 +50,7 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
     tuning: { ...plan.tuning, replica: { listPieceBytes: 2 * KIB, ...plan.tuning.replica } },
   };
   if (features.limits) plan = withLimits(plan, prng.fork("limits"));
+  if (features.small) plan = withSmallDisks(plan, prng.fork("small disks"));
   return features.recovery ? withRecovery(plan, prng.fork("recovery plan")) : plan;
 }
 
@@ -71,6 +72,13 @@ function withQuickPasses(plan: ClusterPlan): ClusterPlan {
       keyMapBytes: Math.max(keyMapBytes, 1000),
     },
   };
+}
+
+/** Disks with room for a few segments beside the reserve and the two open ones. */
+function withSmallDisks(plan: ClusterPlan, prng: Prng): ClusterPlan {
+  const { reserveBytes, segmentBytes } = plan.limits;
+  const diskBytes = 16 * KIB + reserveBytes + picker(prng)([2.5, 3, 4, 6]) * segmentBytes;
+  return { ...plan, diskBytes, valueBytesMax: 2500 };
 }
 
 /** Limits that the clients reach, with memory pages in proportion, and clients that fill the key-value store. */

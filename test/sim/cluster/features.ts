@@ -25,6 +25,7 @@ export const CLUSTER_FEATURES = {
   limits: 0.3,
   upgrade: 0.3,
   recovery: 0.3,
+  small: 0.35,
 } satisfies Chances<string>;
 
 export type ClusterFeature = keyof typeof CLUSTER_FEATURES;
@@ -75,6 +76,7 @@ export function usedIn(world: ClusterWorld): ClusterFeature[] {
     limits: served("limits"),
     upgrade: world.nodes.some(({ featureLevelMax }) => featureLevelMax === plan.upgrade?.to),
     recovery: world.recovery.counts.returns > 0,
+    small: plan.diskBytes !== undefined && world.nodes.some(({ wasShort }) => wasShort),
   };
   return (Object.keys(uses) as ClusterFeature[]).filter((name) => uses[name]);
 }

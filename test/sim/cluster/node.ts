@@ -76,6 +76,8 @@ export class ClusterNode {
   generation = 0;
   /** How often the node has begun to receive a copy of the leader's files. */
   copies = 0;
+  /** Whether its disk has had less than twice the reserve free. */
+  wasShort = false;
   isUp = false;
   isPaused = false;
   /** Whether this node may have lost synced data because of an injected fault. */
@@ -139,8 +141,9 @@ export class ClusterNode {
   /** Creates the node's simulated disk with these files; empty by default. */
   #newDisk(files?: SimDirectory): SimDisk {
     const prng = this.#diskPrng.fork(`disk ${this.startNumber}`);
-    const { reads } = this.#world.plan;
-    const options = { prng, reads, freeBytesLimit: DISK_BYTES, writesOnce: true };
+    const { reads, diskBytes = DISK_BYTES } = this.#world.plan;
+    const freeBytesLimit = this.#world.isHealed ? DISK_BYTES : diskBytes;
+    const options = { prng, reads, freeBytesLimit, writesOnce: true };
     return new SimDisk({ ...options, ...plantedDisk(this.#world.bug) }, files);
   }
 

@@ -1,10 +1,13 @@
 // The produce requests of simulated clients: the expected content of each request, and the results of its attempts.
 
-import { encodeText, viewOf } from "../../../src/lib/bytes.ts";
+import { encodeText } from "../../../src/lib/bytes.ts";
 import type { Ack, ProduceRequest } from "../../../src/model/produce.ts";
 import { DELAY_HEADER } from "../../../src/model/queue.ts";
 import { encodeHeaders, type RecordCursor } from "../../../src/model/record.ts";
-import { claim } from "../shadow.ts";
+import { claim, contentOf } from "../shadow.ts";
+
+/** The share of a value that does not compress. Topics take these in turn. */
+const NOISES = [0.5, 0.2, 0, 1, 0.05];
 
 /** Position of a produce request in the log. */
 export interface StoredAt {
@@ -81,12 +84,8 @@ export class Produce {
 
   /** The value of the request's record number `place`: the request id, followed by bytes derived from that id. */
   value(place: number): Uint8Array {
-    const value = new Uint8Array(this.sizes[place] ?? 0);
-    const view = viewOf(value);
-    view.setUint32(0, this.id, true);
-    view.setUint32(4, place, true);
-    for (let i = 8; i < value.length; i++) value[i] = byteAt(this.id, place, i);
-    return value;
+    const noise = NOISES[this.topicId % NOISES.length];
+    return contentOf(this.id, place, this.sizes[place] ?? 0, noise);
   }
 
   /** Whether the record at the cursor equals the request's record number `place`. */
@@ -95,10 +94,8 @@ export class Produce {
     value: Uint8Array,
     cursor: Pick<RecordCursor, "keyStart" | "keyEnd" | "bytes">,
   ): boolean {
-    if (value.length !== this.sizes[place]) return false;
-    const view = viewOf(value);
-    if (view.getUint32(0, true) !== this.id || view.getUint32(4, true) !== place) return false;
-    for (let i = 8; i < value.length; i++) if (value[i] !== byteAt(this.id, place, i)) return false;
+    if (value.length !== this.sizes[place] || Buffer.compare(value, this.value(place)) !== 0)
+      return false;
     if (cursor.keyStart < 0 !== !this.hasKey) return false;
     const { key } = this;
     if (key === undefined) return true;
@@ -142,6 +139,3 @@ export class Produce {
     return { ...head, body, ranges };
   }
 }
-
-const byteAt = (id: number, place: number, i: number): number =>
-  (id * 31 + place * 7 + i * 13) & 255;

@@ -127,6 +127,8 @@ export interface ClusterPlan {
   readonly linkBytesPerSecond: number;
   /** The transport's limit on unsent bytes, and so on the size of a control message. */
   readonly unsentBytesMax: number;
+  /** The size of each disk until the faults end, if it is small. */
+  readonly diskBytes?: number;
   readonly recovery: RecoveryPlan | undefined;
 }
 

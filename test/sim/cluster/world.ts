@@ -5,6 +5,7 @@ import { drainMicrotasks } from "bun:jsc";
 import { InvariantError } from "../../../src/lib/assert.ts";
 import { DamagedRecords, FatalError, LogReplaced } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { META_FILE } from "../../../src/log/format/metadata.ts";
 import { FileError, joinCluster, openIdentity } from "../../../src/log/mod.ts";
 import { type Membership, NO_JOINT_FIELDS } from "../../../src/model/cluster.ts";
 import { ColdFailure } from "../../../src/model/cold-reads.ts";
@@ -30,7 +31,7 @@ import { Invariants } from "./invariants.ts";
 import { checkNode, judge } from "./judge.ts";
 import { Ledger, observeApplied } from "./ledger.ts";
 import { MemberClient } from "./members.ts";
-import { ClusterNode, urlOf } from "./node.ts";
+import { ClusterNode, DISK_BYTES, urlOf } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { IdempotentProducers } from "./producers.ts";
@@ -411,6 +412,7 @@ export class ClusterWorld {
     if (nodeMs <= next && node !== undefined) {
       const actor = node;
       this.guard(actor, () => actor.act());
+      actor.wasShort ||= actor.disk.files.freeBytes() < 2 * this.plan.limits.reserveBytes;
       looked = [actor];
     } else if (networkMs <= next) this.network.step();
     else if (bucketMs <= next) this.bucket?.act();
@@ -447,6 +449,9 @@ export class ClusterWorld {
   #heal(): void {
     this.isHealed = true;
     this.bucket?.heal();
+    // The remaining checks need room for their writes.
+    if (this.plan.features.small)
+      for (const { disk } of this.nodes) disk.files.freeBytesLimit += DISK_BYTES;
     const majority = this.faults.majority();
     this.trace.event("heal", majority.map(({ id }) => id).join(" ") || "all");
     this.faults.heal(majority);
@@ -555,10 +560,10 @@ export class ClusterWorld {
 
 /** Whether an injected fault explains why a node stopped. */
 function isExplained(node: ClusterNode, error: FatalError | FileError): boolean {
+  // Only the operator empties `quarantine/`, which may take most of a small disk.
+  const mayBeFull = node.mayBeFull || node.disk.files.quarantined().includes(META_FILE);
   if (error instanceof FileError)
-    return (
-      (error.kind === "no_space" && node.mayBeFull) || (error.kind === "io" && node.hasFailedSync)
-    );
+    return (error.kind === "no_space" && mayBeFull) || (error.kind === "io" && node.hasFailedSync);
   if (isDamage(error)) return node.hasRot;
   return node.hasFailedSync && error.reason === "sync_failed";
 }

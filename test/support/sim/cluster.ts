@@ -7,7 +7,7 @@ import type { Result } from "../../../src/lib/result.ts";
 import type { LogLimits } from "../../../src/log/mod.ts";
 import type { Refusal } from "../../../src/model/errors.ts";
 import type { WriteConcern } from "../../../src/model/produce.ts";
-import type { NodeOptions } from "../../../src/node/mod.ts";
+import type { NodeOptions, NodeTuning } from "../../../src/node/mod.ts";
 import type { PeerAddress } from "../../../src/replica/ports.ts";
 import { SimCrash } from "./disk.ts";
 import { isSentOn, SimMember, TICK_MS } from "./member.ts";
@@ -23,6 +23,7 @@ export interface SimClusterOptions {
   readonly writeConcern?: WriteConcern;
   readonly catchUpBytes?: number;
   readonly limits?: Partial<LogLimits>;
+  readonly nodeTuning?: NodeTuning;
   /** Leadership priority of each simulated node, in the order of the nodes; default 100. */
   readonly priorities?: readonly number[];
   /** The highest feature level that each node's Ayder version supports, read at every start; default: the newest level. */

@@ -35,12 +35,15 @@ export class SimDirectory implements Files {
     ignoresDirectorySyncs: false,
     ignoresBufferChanges: false,
   };
-  /** Free space of the simulated disk in bytes. Growing files use it; truncated and deleted files release it. */
+  /** Free space of the simulated disk in bytes. Growing files use it; truncated files release it, and deleted ones once they are closed. */
   freeBytesLimit: number;
   readonly #prng: Prng;
   #names = new Map<string, SimFile>();
   #durableNames = new Map<string, SimFile>();
   #changes: NameChange[] = [];
+  readonly #handles = new Set<{ readonly file: SimFile }>();
+  /** Files without a name that are still open. */
+  readonly #orphans = new Set<SimFile>();
   #primitivesUntilCrash = Number.POSITIVE_INFINITY;
   #failsNextSync = false;
   #generation = 0;
@@ -61,6 +64,16 @@ export class SimDirectory implements Files {
     const file = this.#names.get(name);
     if (file === undefined) throw new FileError("not_found", `Cannot find ${name}`);
     return file;
+  }
+
+  /** Keeps the space of a file in use until the returned function is called, or the process ends. */
+  hold(file: SimFile): () => void {
+    const handle = { file };
+    this.#handles.add(handle);
+    return () => {
+      this.#handles.delete(handle);
+      if (this.#orphans.delete(file)) this.#release(file);
+    };
   }
 
   list(): string[] {
@@ -173,7 +186,8 @@ export class SimDirectory implements Files {
     checkName(from);
     checkName(to);
     const file = this.file(from);
-    this.freeBytesLimit += this.#names.get(to)?.size ?? 0;
+    const replaced = this.#names.get(to);
+    if (replaced !== undefined) this.#release(replaced);
     this.#change([
       [from, undefined],
       [to, file],
@@ -185,7 +199,7 @@ export class SimDirectory implements Files {
     checkName(name);
     const file = this.#names.get(name);
     if (file !== undefined) {
-      this.freeBytesLimit += file.size;
+      this.#release(file);
       this.#change([[name, undefined]]);
     }
     this.#primitive();
@@ -235,12 +249,12 @@ export class SimDirectory implements Files {
 
   /** Simulates a power failure. Afterwards the directory contains what a restarting node would find. */
   crash(): void {
+    this.restart();
     const room = this.freeBytesLimit + this.#usedBytes();
     this.#names = this.#survivingNames(this.#survival());
     this.#durableNames = new Map(this.#names);
     for (const file of new Set(this.#names.values())) file.crash(this.#prng, this.#survival());
     this.freeBytesLimit = room - this.#usedBytes();
-    this.restart();
   }
 
   /** Simulates a crash of only the process. Unsynced data remains visible, but a later power failure can still lose it. */
@@ -248,6 +262,14 @@ export class SimDirectory implements Files {
     this.#primitivesUntilCrash = Number.POSITIVE_INFINITY;
     this.#failsNextSync = false;
     this.#generation += 1;
+    this.#handles.clear();
+    for (const file of this.#orphans) this.#release(file);
+    this.#orphans.clear();
+  }
+
+  #release(file: SimFile): void {
+    if (this.#handles.values().some((handle) => handle.file === file)) this.#orphans.add(file);
+    else this.freeBytesLimit += file.size;
   }
 
   #usedBytes(): number {

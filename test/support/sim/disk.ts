@@ -54,14 +54,17 @@ class SimHandle implements DiskFile {
   readonly name: string;
   readonly file: SimFile;
   isOpen = true;
+  readonly #release: () => void;
 
-  constructor(name: string, file: SimFile) {
+  constructor(name: string, files: SimDirectory) {
     this.name = name;
-    this.file = file;
+    this.file = files.file(name);
+    this.#release = files.hold(this.file);
   }
 
   close(): void {
     this.isOpen = false;
+    this.#release();
   }
 }
 
@@ -113,7 +116,7 @@ export class SimDisk implements MeasuredDisk {
 
   open(name: string): DiskFile {
     this.#checkAlive();
-    return new SimHandle(name, this.files.file(name));
+    return new SimHandle(name, this.files);
   }
 
   allocate(bytes: number): Uint8Array {

@@ -227,6 +227,7 @@ export class SimMember {
       },
       logger: this.logger,
       limits: { ...LIMITS, ...options.limits },
+      tuning: options.nodeTuning ?? {},
       featureLevelMax: this.#featureLevelMax,
       settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
       brokerLimits: { ...BROKER_LIMITS, shares: this.listeners?.shares },

@@ -312,7 +312,7 @@ test("corruptSyncedSector() changes a synced sector permanently, and refuses uns
   expect(() => other.corruptSyncedSector("a", 5)).toThrow("is not synced");
 });
 
-test("only growing files use free space, a full disk returns no_space, and deleted files free their space", () => {
+test("only growing files use free space, a full disk returns no_space, and deleted files free their space when the process ends", () => {
   const disk = simDisk(1, { freeBytesLimit: 1000 });
   prepare(disk, "a", 900);
   append(disk, "a", 0, 900, 1);
@@ -325,7 +325,20 @@ test("only growing files use free space, a full disk returns no_space, and delet
 
   disk.files.remove("a");
 
-  expect(disk.files.freeBytes()).toBe(1000);
+  expect(disk.files.freeBytes()).toBe(0);
+  expect(disk.reopened().files.freeBytes()).toBe(1000);
+});
+
+test("a replaced file keeps its space until its last handle is closed", () => {
+  const disk = simDisk(1, { freeBytesLimit: 1000 });
+  prepare(disk, "a", 900);
+  prepare(disk, "b", 100);
+  const [first, second] = [disk.open("a"), disk.open("a")];
+  disk.files.rename("b", "a");
+  first.close();
+  expect(disk.files.freeBytes()).toBe(0);
+  second.close();
+  expect(disk.files.freeBytes()).toBe(900);
 });
 
 test("a crash of only the process keeps written data, except for an append in progress", () => {

@@ -125,6 +125,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The node will soon refuse writes with disk_full"
+      - alert: AyderDiskTooSmall
+        expr: ayder_disk_lacking_bytes > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The node has no room to copy the cluster's data: enlarge its volume by this many bytes"
       - alert: AyderMemoryNearLimit
         expr: ayder_memory_used_bytes > 0.85 * ayder_memory_limit_bytes
         for: 10m

@@ -189,6 +189,7 @@ export class NodeProbe {
       readBytes: log.reader.files.diskBytes,
       /** Number of log files in which damage was found, and that are not repaired yet. */
       damagedSegments: healing.repairs.size,
+      lackingBytes: healing.shortage.lacking.count,
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : 0,

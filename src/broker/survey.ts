@@ -209,6 +209,7 @@ export class Survey {
       /** Undefined until the node has asked its disk. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
       reserveBytes,
+      lackingBytes: healing.shortage.lacking.count,
       damagedFiles: healing.repairs.size,
       hasTooManyKeys: this.broker.keyBudget.isOver,
       latencyMs: writes.latencyMs,
@@ -218,9 +219,9 @@ export class Survey {
   /** Sends this node's report to its peers, with the new groups that have read here. */
   tell(report: Vitals): void {
     const vitals = { ...report, newReaders: this.broker.newReaders.takeUntold() };
-    const { consensus, membership, state } = this.broker.replica;
+    const { consensus, membership, settings } = this.broker.replica;
     // A node of a lower level would log each report as malformed.
-    if (state.featureLevel >= FEATURE.vitals)
+    if (settings.clusterLevel >= FEATURE.vitals)
       for (const { nodeId } of membership.members)
         if (nodeId !== consensus.self.nodeId && consensus.transport.link(nodeId).isConnected)
           consensus.sendControl(nodeId, { kind: "vitals", vitals });

@@ -130,6 +130,7 @@ export class BucketBackup {
       readonly nodeId: string;
       readonly randomId: () => string;
       readonly target: Target;
+      readonly compresses: boolean;
       readonly keeping: (bucket: Bucket) => Bucket;
     },
   ) {

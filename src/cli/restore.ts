@@ -4,7 +4,7 @@
 
 import { dirname, resolve } from "node:path";
 import type { NamedPacks, Target } from "../bucket/mod.ts";
-import { NODE_ID, NODE_ID_RANGE } from "../config/mod.ts";
+import { compressesFiles, NODE_ID, NODE_ID_RANGE } from "../config/mod.ts";
 import { NodeFiles } from "../io/mod.ts";
 import { EXIT_CODES, FatalError } from "../lib/fatal.ts";
 import { PAST_TIME_RULE, pastTimeIn, resolveTime } from "../lib/time-text.ts";
@@ -14,6 +14,7 @@ import {
   identify,
   type MissingRecords,
   missingIn,
+  PlainFiles,
   Restore,
   readParts,
   type StoredBackup,
@@ -100,7 +101,7 @@ export async function restore(
   try {
     const source =
       "restore" in origin
-        ? await fromBucket(given, origin, target)
+        ? await fromBucket(given, origin, { target, compresses: compressesFiles(env) })
         : await fromFile(given, surroundings, origin, shelf);
     if (site.objectCount > 0)
       voice.complain(`Resuming with ${site.objectCount} downloaded objects`);
@@ -118,7 +119,7 @@ export async function restore(
 async function fromBucket(
   { values }: Given<"restore">,
   bucket: BucketBackup,
-  target: Target,
+  { target, compresses }: { readonly target: Target; readonly compresses: boolean },
 ): Promise<Source> {
   const opened = await bucket.openToRestore(values.cluster);
   if (!values.borrow && !values["take-over"] && (await bucket.namesPacks(opened, target)))
@@ -126,7 +127,7 @@ async function fromBucket(
   const replaced = values["take-over"]
     ? await bucket.announceTakeOver(opened.place.clusterId, values["instead-of"], opened)
     : undefined;
-  const options = { nodeId: values["node-id"], randomId, target };
+  const options = { nodeId: values["node-id"], randomId, target, compresses };
   const build: Source["build"] = (site) =>
     bucket.restore(opened, {
       ...options,
@@ -144,7 +145,12 @@ async function fromFile(
   shelf: BackupShelf,
 ): Promise<Source> {
   const build: Source["build"] = ({ data }) =>
-    buildFrom(backup, shelf, { files: new NodeFiles(data), nodeId: values["node-id"], voice });
+    buildFrom(backup, shelf, {
+      files: new NodeFiles(data),
+      nodeId: values["node-id"],
+      voice,
+      compresses: compressesFiles(env),
+    });
   if (!values["take-over"]) return { bucket: undefined, replaced: undefined, build };
   const url = env["RF_BUCKET"] ?? "";
   if (url === "") throw wrong("--take-over: set RF_BUCKET to the bucket with the packs");
@@ -249,9 +255,15 @@ function buildFrom(
     files,
     nodeId,
     voice,
-  }: { readonly files: NodeFiles; readonly nodeId: string; readonly voice: Voice },
+    compresses,
+  }: {
+    readonly compresses: boolean;
+    readonly files: NodeFiles;
+    readonly nodeId: string;
+    readonly voice: Voice;
+  },
 ): Built {
-  const restored = new Restore(files, { nodeId, randomId });
+  const restored = new Restore(files, { nodeId, randomId, compresses });
   let shownBytes = 0;
   readParts(backup, shelf.find, restored, (bytes) => {
     if (bytes - shownBytes < PROGRESS_BYTES) return;
@@ -260,6 +272,6 @@ function buildFrom(
   });
   voice.progress("");
   const { applied, stateHash, clusterId: sourceId } = restored.finish();
-  const missing = restored.isDamaged ? missingIn(files) : [];
+  const missing = restored.isDamaged ? missingIn(PlainFiles.of(files)) : [];
   return { clusterId: restored.clusterId, sourceId, applied, stateHash, missing };
 }

@@ -367,3 +367,8 @@ function knownTokenNotice(host: string): ConfigNotice {
         },
       };
 }
+
+/** Whether a command that writes a data directory compresses its files. A node refuses an invalid value; here it counts as off. */
+export const compressesFiles = (env: Readonly<Record<string, string | undefined>>): boolean =>
+  v.safeParse(ConfigSchema.entries.RF_COMPRESS_FILES, env["RF_COMPRESS_FILES"] || undefined)
+    .output === true;

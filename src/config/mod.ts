@@ -14,7 +14,7 @@ export type { ConfigNotice, ConfigProblem } from "./findings.ts";
 export type { Hook } from "./hooks.ts";
 export type { KafkaConfig } from "./kafka.ts";
 export * as limits from "./limits.ts";
-export { type Config, loadConfig } from "./load.ts";
+export { type Config, compressesFiles, loadConfig } from "./load.ts";
 export { type MemoryPlan, memoryPlanOf, rewriteBytesOf } from "./memory-plan.ts";
 export { cleanPem, readPem } from "./pem.ts";
 export { Renewal } from "./renewal.ts";

@@ -33,6 +33,7 @@ export {
 } from "./disk.ts";
 export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";
+export { plainName } from "./format/compressed.ts";
 export { dataFormat } from "./format/files.ts";
 export { type HardState, META_FILE, RESTORE_FOLDER } from "./format/metadata.ts";
 export { partitionKey } from "./format/offset-index.ts";
@@ -64,7 +65,7 @@ export {
 export type { TopicReport } from "./inspect/topics.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
-export { filesOf, type OfferedFiles } from "./offered-files.ts";
+export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";
 export { type FloorSearch, FloorWalk } from "./read/floor-walk.ts";
@@ -74,6 +75,7 @@ export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";
 export type { PassedRecords, StoredSlice } from "./read/walk.ts";
 export {
+  dropLog,
   hasSetAside,
   type Identity,
   joinCluster,

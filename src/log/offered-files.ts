@@ -1,5 +1,6 @@
 // The immutable files of a log, as a node offers them to a peer and stores them in a backup.
 
+import { compressedName } from "./format/compressed.ts";
 import { type FileKind, fileName } from "./format/files.ts";
 import {
   type ArchiveFile,
@@ -31,6 +32,8 @@ export interface OfferedFiles {
     readonly bytes: number;
   } | null;
   readonly clean?: CleanOffsets | undefined;
+  /** By file, if they travel as they are stored: the size of its compressed form, or 0, and that of its index and delta. */
+  readonly stored?: readonly (readonly [compressedBytes: number, tableBytes: number])[];
 }
 
 /** The empty snapshot of a log that has no immutable files yet. */
@@ -72,6 +75,13 @@ export const filesOf = (offer: OfferedFiles): readonly OfferedFile[] => [
         },
       ]),
 ];
+
+/** The same files, with the names and sizes of the form in which they travel. */
+export const sentFilesOf = (offer: OfferedFiles): readonly OfferedFile[] =>
+  filesOf(offer).map((file, i) => {
+    const [bytes = 0] = offer.stored?.[i] ?? [];
+    return bytes === 0 ? file : { ...file, name: compressedName(file.name), bytes };
+  });
 
 /** Returns the log entry before a segment of a snapshot. After the last compacted entry, there are no gaps between segments. */
 export const beforeIn = (

@@ -542,7 +542,9 @@ export class SegmentLog {
 
   /** Begins to receive a snapshot from a peer. Its files are stored next to those of this log. */
   receive(offer: OfferedFiles, origin: Origin, begun: () => void): IncomingFiles {
-    return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun, origin);
+    const tuning = { ...LOG_TUNING, ...this.#limits };
+    const transfer = { ...origin, tuning, formatSteps: () => this.rewriter.formatSteps() };
+    return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun, transfer);
   }
 
   /** Replaces the files of this log by a snapshot received from a peer. This log object must not be used afterwards. Blocks. */

@@ -451,6 +451,11 @@ const writeMetrics = ({ node }: MetricsSources) => [
     "Free bytes below which the node accepts no more records.",
     () => node().log().reserveBytes,
   ),
+  gauge(
+    "ayder_disk_lacking_bytes",
+    "Disk space for which a re-sync or a repair waits.",
+    () => node().log().lackingBytes,
+  ),
   histograms(
     "ayder_log_sync_duration_seconds",
     "Time from a write's start until it is synced.",

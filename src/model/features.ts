@@ -64,6 +64,8 @@ export const FEATURE = {
   recordCodecs: 4,
   /** Feature: sealed segments and archives can be compressed. A node that does so cannot return to an older version. */
   compressedFiles: 4,
+  /** Feature: a snapshot's files travel as they are stored. The levels of the two nodes decide. */
+  storedTransfers: 5,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -159,6 +159,7 @@ export class Monitor {
       isLeading,
       freeBytes,
       reserveBytes,
+      lackingBytes,
       damagedFiles,
       hasTooManyKeys,
     } = survey.own;
@@ -195,6 +196,7 @@ export class Monitor {
           node,
           wallMs,
           reserveBytes,
+          lackingBytes,
           damagedFiles,
           hasTooManyKeys,
         }),

@@ -16,6 +16,7 @@ export const KINDS = {
   node_behind: ["warning", "operating/cluster#failures-and-their-symptoms"],
   node_not_ready: ["critical", "operating/recovery#the-node-runs-and-is-not-ready"],
   disk_full: ["critical", "operating/space#a-full-disk"],
+  disk_too_small: ["critical", "operating/recovery#a-node-has-no-room-to-catch-up"],
   disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
   memory_short: ["warning", "operating/deploy#memory"],
   keys_over_budget: ["warning", "concepts/keys#limits"],
@@ -77,6 +78,8 @@ export interface NodeFacts extends Resources {
   readonly node: string;
   readonly wallMs: number;
   readonly reserveBytes: number;
+  /** The disk space for which a re-sync or a repair waits. */
+  readonly lackingBytes?: number;
   readonly damagedFiles: number;
   /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
   readonly hasTooManyKeys?: boolean;
@@ -91,6 +94,11 @@ const FREE_SHARE_MIN = 0.05;
 export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
   const { node, diskFreeBytes = Infinity, reserveBytes, memoryBytes, memoryBytesMax } = facts;
   const free = `${size(diskFreeBytes)} free`;
+  if ((facts.lackingBytes ?? 0) > 0) {
+    const lacking = size(Math.ceil((facts.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
+    const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}.`;
+    yield problem("disk_too_small", { node }, message);
+  }
   if (diskFreeBytes < reserveBytes)
     yield problem(
       "disk_full",

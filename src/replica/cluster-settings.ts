@@ -3,6 +3,7 @@
 
 import { dataFormat } from "../log/mod.ts";
 import type { ControlCommand } from "../model/command-codec.ts";
+import { FEATURE } from "../model/features.ts";
 import { mayChangeConfiguration } from "../raft/mod.ts";
 import type { TopicsState } from "../topics/mod.ts";
 import type { Consensus } from "./consensus.ts";
@@ -13,6 +14,8 @@ import type { Writes } from "./writes.ts";
 export class ClusterSettings {
   /** The feature level at the last call of `saveFormat`; undefined before the first. */
   savedLevel: number | undefined;
+  /** The feature level that a leader has applied, as it has told this node. */
+  toldLevel = 0;
   readonly #consensus: Consensus;
   readonly #state: TopicsState;
   readonly #writes: Writes;
@@ -42,6 +45,33 @@ export class ClusterSettings {
     if (nodeId === self.nodeId) return self.featureLevel;
     const { isConnected, hello } = transport.link(nodeId);
     return isConnected ? hello?.featureLevel : undefined;
+  }
+
+  /** The cluster's feature level, which a node that catches up has not applied yet. Never for deciding what an entry means. */
+  get clusterLevel(): number {
+    const { membership, raft, self } = this.#consensus;
+    const known = Math.max(this.#state.featureLevel, Math.min(this.toldLevel, self.featureLevel));
+    if (known >= FEATURE.compressedFiles || self.featureLevel < FEATURE.storedTransfers)
+      return known;
+    if (this.levelOf(raft.leaderId ?? self.nodeId) !== FEATURE.compressedFiles) return known;
+    // A leader of 0.4.0 does not tell, but it raises the level as soon as all members know it.
+    const knows = (nodeId: string): boolean =>
+      (this.levelOf(nodeId) ?? 0) >= FEATURE.compressedFiles;
+    return membership.members.every(({ nodeId }) => knows(nodeId))
+      ? FEATURE.compressedFiles
+      : known;
+  }
+
+  /** On the leader: tells the followers that are behind what lies ahead of them. */
+  tellOutlook(): void {
+    const { log, raft, self } = this.#consensus;
+    if (raft.role !== "leader" || self.featureLevel < FEATURE.storedTransfers) return;
+    const [level, bytes] = [this.#state.featureLevel, log.segmentBytes];
+    for (const [nodeId, { matchIndex }] of raft.progress) {
+      const isBehind = nodeId !== self.nodeId && matchIndex < raft.commitIndex;
+      if (isBehind && (this.levelOf(nodeId) ?? 0) >= FEATURE.storedTransfers)
+        this.#consensus.sendControl(nodeId, { kind: "outlook", level, bytes });
+    }
   }
 
   /** Proposes this node's settings for the whole cluster, after the node has become the leader. */

@@ -28,6 +28,7 @@ interface Receivers {
   readonly members: Members;
   readonly healing: Healing;
   readonly compaction: Compaction;
+  readonly settings: { toldLevel: number };
   readonly peerVitals: Map<string, Vitals>;
   uploadReport: UploadReport | undefined;
   readonly events: {
@@ -91,6 +92,7 @@ export class Inbox {
     if (from.clusterId !== self.clusterId) return;
     if (peer.kind === "control") {
       if (peer.control.kind === "full") transfers.notePeerDiskFull(from.nodeId);
+      if (peer.control.kind === "outlook") this.#to.settings.toldLevel = peer.control.level;
       if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
         this.#to.uploadReport = peer.control;
       if (peer.control.kind === "topicsWanted")

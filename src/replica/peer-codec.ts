@@ -107,6 +107,8 @@ export type ControlMessage =
     }
   /** Control message: the sender's log is committed and durable up to `index`. */
   | { readonly kind: "position"; readonly index: number }
+  /** The feature level of the leader's log and what that log occupies, for a follower that is behind. Both nodes know level 5. */
+  | { readonly kind: "outlook"; readonly level: number; readonly bytes: number }
   /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
 
@@ -247,6 +249,8 @@ type Said = {
     | "lastIndex"
     | "lackingMs"
     | "offer"
+    | "level"
+    | "bytes"
     | "list"
     | "length"
     | "text"
@@ -327,6 +331,10 @@ function readControl(said: Said): ControlMessage | undefined {
     case "lacksTombstones":
     case "position":
       return isCount(index) ? { kind, index } : undefined;
+    case "outlook": {
+      const { level, bytes } = said;
+      return isCount(level) && isCount(bytes) ? { kind, level, bytes } : undefined;
+    }
     case "uploaded":
       return isCount(index) && isCount(said.lackingMs)
         ? { kind, index, lackingMs: said.lackingMs }
@@ -395,7 +403,8 @@ function isOffer(value: unknown): value is OfferedFiles {
   const offer = value as Partial<OfferedFiles> | undefined;
   if (!isCount(offer?.index) || !isCount(offer.term) || !Array.isArray(offer.segments))
     return false;
-  const { base, segments, archives, compacted } = offer;
+  const { base, segments, archives, compacted, stored = [] } = offer;
+  if (!Array.isArray(stored) || !stored.every(areCounts)) return false;
   if (!Array.isArray(archives) || compacted === undefined) return false;
   if (compacted !== null && !(isCount(compacted.index) && isCount(compacted.checksum)))
     return false;

@@ -41,6 +41,13 @@ export class PeerPositions {
     return this.#positions.get(nodeId)?.index ?? 0;
   }
 
+  /** The same for the data directory with which the member is connected. */
+  heldBy(hello: PeerHello): number {
+    const known = this.#positions.get(hello.nodeId);
+    const isValid = known?.incarnation === hello.incarnation && this.lostBy(hello) === undefined;
+    return isValid ? known.index : 0;
+  }
+
   /** Records that the log of a member is committed and durable up to `index`. */
   reached({ nodeId, incarnation }: Pick<PeerHello, "nodeId" | "incarnation">, index: number): void {
     const before = this.#positions.get(nodeId);

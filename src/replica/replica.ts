@@ -6,6 +6,7 @@ import type { KvState } from "../kv/mod.ts";
 import type { Logger } from "../lib/logger.ts";
 import {
   type ChainEnd,
+  dropLog,
   type HardState,
   type IncomingFiles,
   LOG_TUNING,
@@ -312,7 +313,7 @@ export class Replica {
     const hasPeers = this.consensus.transport.hasNoPeers !== true;
     if (buffers.hasRetired) buffers.recycle();
     this.log.tail.turnBegins();
-    if (this.#incarnations.isOldCopy) {
+    if (this.#incarnations.isOldCopy || this.healing.shortage.dropsLog) {
       this.#reincarnate();
       return;
     }
@@ -360,7 +361,7 @@ export class Replica {
 
   /**
    * Gives this node a new incarnation id, under which it has never voted. A node that starts from an old copy of its data directory
-   * needs one, because it may have forgotten votes.
+   * needs one, because it may have forgotten votes. So does one that drops its log, and with it entries that it acknowledged.
    */
   #reincarnate(): void {
     // The node reads no message until its jobs have ended, so it must not start further ones.
@@ -370,6 +371,10 @@ export class Replica {
       ...this.consensus.identity.meta,
       incarnation: this.#options.randomId(),
     });
+    if (this.healing.shortage.dropsLog) {
+      dropLog(this.disk.files);
+      this.logger.warn("log_dropped", { index: this.log.syncedIndex });
+    }
     this.onReplaced();
   }
 
@@ -473,6 +478,7 @@ export class Replica {
       this.log.reader.buffers.shrink();
       this.disk.shrink();
       this.transfers.reportDiskFull();
+      this.settings.tellOutlook();
     }
     this.gate.logRoom();
     this.time.tick(now);
@@ -481,7 +487,7 @@ export class Replica {
     this.turns.enter("reclaiming");
     this.#holds.tick(now);
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
-    this.log.reclaim(now, floors, this.state.featureLevel >= FEATURE.compressedFiles);
+    this.log.reclaim(now, floors, this.settings.clusterLevel >= FEATURE.compressedFiles);
     this.compaction.tick(now);
     this.turns.enter("keys");
     this.events.tick();

@@ -94,8 +94,6 @@ export interface ReplicaTuning {
   readonly piecesUnderWayMax: number;
   /** Size of the pieces in which the list of a snapshot's files is sent. */
   readonly listPieceBytes: number;
-  /** Number of a snapshot's files, besides the base, that the leader keeps open for one follower. */
-  readonly offeredOpenMax: number;
   /** Milliseconds between two warnings about messages to one peer that its send queue has refused. */
   readonly refusedWarnMs: number;
   /** A larger control message is sent as bulk: the urgent queue refuses what exceeds its size, and heartbeats would wait for it. */
@@ -169,7 +167,6 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   appendsPerTurnMax: 16,
   piecesUnderWayMax: 8,
   listPieceBytes: 256 << 10,
-  offeredOpenMax: 1024,
   refusedWarnMs: 10_000,
   urgentBytesMax: 64 << 10,
   pieceAgainMs: 2000,

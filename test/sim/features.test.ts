@@ -37,6 +37,7 @@ const DRAWS: Record<string, number> = {
   schedules: cluster.schedules,
   recordCodecs: cluster.codecs,
   compressedFiles: cluster.zstd,
+  storedTransfers: cluster.zstd,
 };
 
 test("every feature of the product has a draw", () => {

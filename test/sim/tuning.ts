@@ -59,7 +59,6 @@ const REPLICA: Choices<ReplicaTuning> = {
   appendsPerTurnMax: [1, 2],
   piecesUnderWayMax: [1, 2],
   listPieceBytes: [300, 2000],
-  offeredOpenMax: [0, 2],
   refusedWarnMs: [0],
   urgentBytesMax: [100],
   pieceAgainMs: [500],

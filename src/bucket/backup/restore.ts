@@ -32,6 +32,7 @@ export interface RestoreOptions {
   readonly files: Files;
   readonly nodeId: string;
   readonly randomId: () => string;
+  readonly compresses?: boolean;
   readonly target: Target;
   /** Called with damage that the restore tries to do without. */
   readonly onDamage: (message: string) => void;

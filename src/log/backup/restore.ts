@@ -6,9 +6,13 @@ import { assert } from "../../lib/assert.ts";
 import { viewOf } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { aloneAs } from "../../model/cluster.ts";
+import { COMMAND } from "../../model/command-codec.ts";
+import { FEATURE } from "../../model/features.ts";
+import { PlainFiles } from "../compression/plain-files.ts";
+import { compressFile } from "../compression/steps.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { encodeArchiveHeader } from "../format/archive.ts";
-import { fileName, parseFileName } from "../format/files.ts";
+import { COMPRESSED_FORMAT, fileName, parseFileName } from "../format/files.ts";
 import {
   EMPTY_MANIFEST,
   encodeManifest,
@@ -30,6 +34,8 @@ import { endOfOffer, type OfferedFile } from "../offered-files.ts";
 import { writeIdentity } from "../recovery/identity.ts";
 import { replaceFile, runJob } from "../run-job.ts";
 import { deriveSegment } from "../state/derive.ts";
+import { StateFileReader } from "../state/state-file.ts";
+import { LOG_TUNING } from "../tuning.ts";
 import type { BackupHead, BackupVisitor } from "./format.ts";
 import { LaterSegment } from "./later-segment.ts";
 
@@ -42,6 +48,8 @@ export interface RestoreOptions {
   readonly nodeId: string;
   /** Generates a random id of 32 hexadecimal digits. */
   readonly randomId: () => string;
+  /** Whether each file is compressed as soon as it is complete. */
+  readonly compresses?: boolean;
 }
 
 /** A data directory into which a backup is being restored. A `BackupParser` calls its methods. All of them may throw `FileError`. */
@@ -58,6 +66,7 @@ export class Restore implements BackupVisitor {
    * index and state-change file.
    */
   isDamaged = false;
+  readonly #compressed = new Set<string>();
   #nextSequence = 1;
   /** Whether the backup's immutable files are restored and listed in the manifest. */
   #isInstalled = false;
@@ -96,6 +105,8 @@ export class Restore implements BackupVisitor {
       const own = position === 0 ? this.#headed({ ...offered, sequence, salt }, bytes) : bytes;
       incoming.write(part, position, own, raise);
       this.#work();
+      if (position + bytes.length === offered.bytes && offered.kind !== "base")
+        this.#compress(incoming.nameOf(part), offered.bytes);
     } else if (table !== undefined) {
       if (position === 0) this.#table = [];
       this.#table.push(bytes.slice());
@@ -111,6 +122,26 @@ export class Restore implements BackupVisitor {
       const header = { name, kind: "log", sequence, salt, bytes: size } as const;
       this.#files.write(name, position, position === 0 ? this.#headed(header, bytes) : bytes);
     }
+  }
+
+  #compress(name: string, bytes: number): void {
+    if (this.#options.compresses !== true) return;
+    const steps = compressFile(name, bytes, LOG_TUNING);
+    let step = steps.next();
+    while (step.done !== true) step = steps.next(runJob(this.#files, step.value));
+    if (step.value !== undefined) this.#compressed.add(name);
+  }
+
+  /** Whether the restored log has a feature level with compressed files. A backup tells that only in its state files. */
+  #mayStayCompressed(): boolean {
+    for (const name of this.#files.list().filter((one) => /\.(base|delta)$/.test(one))) {
+      const reader = new StateFileReader(this.#files, name);
+      while (reader.next()) {
+        const item = reader.item.kind === COMMAND.featureLevel ? reader.item.control() : undefined;
+        if (item?.kind === "featureLevel" && item.level >= FEATURE.compressedFiles) return true;
+      }
+    }
+    return false;
   }
 
   /** Restores the index or state-change file of a segment or compacted file, under that file's new sequence number. Skips it if it is damaged. */
@@ -189,12 +220,16 @@ export class Restore implements BackupVisitor {
       segments: all,
     };
     replaceFile(this.#files, MANIFEST_FILE, encodeManifest(manifest));
+    const isCompressed = this.#compressed.size > 0 && this.#mayStayCompressed();
+    // A sync through this view makes a file plain again.
+    if (!isCompressed) for (const name of this.#compressed) PlainFiles.of(this.#files).sync(name);
     const { nodeId, randomId } = this.#options;
     const incarnation = randomId();
     writeIdentity(this.#files, {
       nodeId,
       clusterId: this.#clusterId,
       incarnation,
+      ...(isCompressed && { format: COMPRESSED_FORMAT }),
       hardState: {
         term,
         vote: "",
@@ -242,6 +277,7 @@ export class Restore implements BackupVisitor {
       chain,
       lastIndex: end.index,
     });
+    this.#compress(name, validBytes);
     return {
       sequence,
       firstIndex: chain.index + 1,
@@ -332,6 +368,7 @@ export class Restore implements BackupVisitor {
   }
 
   #run(job: DiskJob): JobResult {
+    if (job.kind === "sync_file" && this.#compressed.has(job.name)) return {};
     try {
       return runJob(this.#files, job);
     } catch (error) {

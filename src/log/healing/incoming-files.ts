@@ -3,15 +3,18 @@
 
 import { assert } from "../../lib/assert.ts";
 import { crc32 } from "../../lib/checksum.ts";
+import { compressFile, type Steps } from "../compression/steps.ts";
 import type { FileError, Files } from "../disk.ts";
+import { compressedName } from "../format/compressed.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
 import { encodeManifest, endOf, type Manifest } from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
 import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
-import { beforeIn, filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
+import { beforeIn, type OfferedFile, type OfferedFiles, sentFilesOf } from "../offered-files.ts";
 import { withoutGap } from "../recovery/files.ts";
 import { replaceFile } from "../run-job.ts";
+import type { LogTuning } from "../tuning.ts";
 
 /** What `IncomingFiles` needs from its owner, which is the running log or a restore. */
 export interface FileSetHost {
@@ -34,12 +37,20 @@ export interface Origin {
   readonly earlier: IncomingFiles | undefined;
 }
 
+/** What a running log adds to the origin. */
+interface Transfer extends Origin {
+  /** Steps that must precede a compressed file. */
+  readonly formatSteps: () => Steps;
+  readonly tuning: LogTuning;
+}
+
 /** The log files that are being received from a peer's snapshot or from a backup. */
 export class IncomingFiles {
   readonly offer: OfferedFiles;
   readonly files: readonly OfferedFile[];
   readonly #host: FileSetHost;
   readonly #clusterId: string;
+  readonly #transfer: Omit<Transfer, keyof Origin> | undefined;
   readonly #sequences: readonly number[];
   /** By file: a text that is equal only for files which can stand in for each other. */
   readonly #identities: readonly string[];
@@ -54,11 +65,12 @@ export class IncomingFiles {
     host: FileSetHost,
     clusterId: string,
     begun: () => void,
-    origin?: Origin,
+    origin?: Transfer,
   ) {
     this.offer = offer;
-    this.files = filesOf(offer);
+    this.files = sentFilesOf(offer);
     this.#host = host;
+    this.#transfer = origin && { formatSteps: origin.formatSteps, tuning: origin.tuning };
     this.#clusterId = clusterId;
     this.#identities = identitiesOf(offer, origin?.source ?? "");
     const kept = origin?.earlier === undefined ? [] : origin.earlier.#handOver(this.#identities);
@@ -71,7 +83,7 @@ export class IncomingFiles {
     host.noteIncoming(fresh, begun);
   }
 
-  /** Gives up the files with these identities, and removes all others. */
+  /** Gives up the files with these identities. Removes all others, and incomplete ones: those may come in another form. */
   #handOver(
     identities: readonly string[],
   ): readonly ({ readonly sequence: number; readonly isVerified: boolean } | undefined)[] {
@@ -82,8 +94,8 @@ export class IncomingFiles {
       if (file === undefined) return undefined;
       return { sequence: this.#sequences[file] ?? 0, isVerified: this.#verified.has(file) };
     });
-    const taken = new Set(kept.map((file) => file?.sequence));
-    this.#end(this.#sequences.filter((sequence) => !taken.has(sequence)));
+    const taken = new Set(kept.map((file) => file?.isVerified && file.sequence));
+    this.#end((file) => !taken.has(this.#sequences[file]));
     return kept;
   }
 
@@ -112,20 +124,41 @@ export class IncomingFiles {
   ): void {
     const isNew = !this.#created.has(file);
     this.#created.add(file);
-    this.#host.run({ kind: "write_piece", name: this.nameOf(file), position, bytes, isNew }, done);
+    this.#host.run(
+      { kind: "write_piece", name: this.#sentName(file), position, bytes, isNew },
+      done,
+    );
+  }
+
+  #sentName(file: number): string {
+    return this.offer.stored?.[file]?.[0] ? compressedName(this.nameOf(file)) : this.nameOf(file);
   }
 
   /** Syncs and verifies a complete file, and writes its index and its file of state changes. */
-  verifyFile(file: number, done: (error: FileError | undefined) => void): void {
-    this.#host.run({ kind: "sync_file", name: this.nameOf(file) }, (error) => {
+  verifyFile(file: number, done: (error: FileError | undefined) => void, compresses = false): void {
+    const steps = this.#completion(file, compresses);
+    const resume = (error?: FileError, result?: JobResult): void => {
       if (this.#isOver) return;
-      if (error !== undefined) done(error);
-      else
-        this.#host.run(this.#verifyJob(file), (failed) => {
-          if (failed === undefined) this.#verified.add(file);
-          done(failed);
-        });
-    });
+      const job = error === undefined ? steps.next(result).value : undefined;
+      if (job === undefined) done(error);
+      else this.#host.run(job, resume);
+    };
+    resume();
+  }
+
+  *#completion(file: number, compresses: boolean): Steps {
+    const [name, transfer] = [this.nameOf(file), this.#transfer];
+    const { kind, bytes = 0 } = this.files[file] ?? {};
+    yield { kind: "sync_file", name: this.#sentName(file) };
+    yield this.#verifyJob(file);
+    if ((this.offer.segments[file]?.lastIndex ?? Infinity) <= (this.offer.base?.lastIndex ?? -1))
+      yield { kind: "remove_files", names: [fileName(this.#sequences[file] ?? 0, "delta")] };
+    if (transfer !== undefined && kind !== "base") {
+      const [check, temporary] = [transfer.formatSteps(), `${name}.tmp`];
+      if (this.#sentName(file) !== name) yield* check;
+      else if (compresses) yield* compressFile(name, bytes, transfer.tuning, { check, temporary });
+    }
+    this.#verified.add(file);
   }
 
   #verifyJob(file: number): DiskJob {
@@ -154,14 +187,19 @@ export class IncomingFiles {
       );
   }
 
-  /** Abandons the snapshot transfer and deletes the files received so far. */
-  discard(): void {
-    this.#end(this.#sequences);
+  /** Abandons the snapshot transfer and deletes the files received so far, or only the incomplete ones. */
+  discard(keepsVerified = false): void {
+    this.#end((file) => !keepsVerified || !this.#verified.has(file));
   }
 
-  #end(removed: readonly number[]): void {
+  #end(isRemoved: (file: number) => boolean): void {
     this.#isOver = true;
-    const names = removed.flatMap((sequence) => FILE_KINDS.map((kind) => fileName(sequence, kind)));
+    const names = [...this.#created.union(this.#verified)]
+      .filter(isRemoved)
+      .flatMap((file) => [
+        ...FILE_KINDS.map((kind) => fileName(this.#sequences[file] ?? 0, kind)),
+        `${this.nameOf(file)}.tmp`,
+      ]);
     this.#host.run({ kind: "remove_files", names }, () => undefined);
   }
 

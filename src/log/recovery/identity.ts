@@ -13,7 +13,7 @@ import {
   isKnownFormat,
   parseFileName,
 } from "../format/files.ts";
-import { EMPTY_MANIFEST, type Manifest } from "../format/manifest.ts";
+import { EMPTY_MANIFEST, encodeManifest, type Manifest, readManifest } from "../format/manifest.ts";
 import {
   decodeChecked,
   encodeChecked,
@@ -126,12 +126,24 @@ function createIdentity(files: Files, options: IdentityOptions): Identity {
 /** Writes a node's identity and Raft state into a directory that holds a complete log. `meta.json` is written last. */
 export function writeIdentity(
   files: Files,
-  node: Omit<Meta, "format"> & { readonly hardState: HardState },
+  node: Omit<Meta, "format"> & { readonly hardState: HardState; readonly format?: number },
 ): void {
-  const { nodeId, clusterId, incarnation, hardState } = node;
+  const { nodeId, clusterId, incarnation, hardState, format = FORMAT_VERSION } = node;
   writeState(files, 1, hardState);
-  const meta: Meta = { format: FORMAT_VERSION, nodeId, clusterId, incarnation };
+  const meta: Meta = { format, nodeId, clusterId, incarnation };
   replaceFile(files, META_FILE, encodeChecked(meta));
+}
+
+/** Empties the log of a closed directory that has just got a new incarnation. Recovery then deletes its files. */
+export function dropLog(files: Files): void {
+  const { state, counter } = readPromises(files);
+  writeState(files, counter + 1, { ...state, commitIndex: 0 });
+  const incoming = [
+    ...new Set(files.list().flatMap((name) => parseFileName(name)?.sequence ?? [])),
+  ];
+  const next = incoming.reduce((a, b) => Math.max(a, b + 1), readManifest(files).nextSequence);
+  const empty = { ...EMPTY_MANIFEST, nextSequence: next, openFrom: next, incoming };
+  replaceFile(files, MANIFEST_FILE, encodeManifest(empty));
 }
 
 /** Replaces the whole Raft `state` file. Of its two alternately written slots, the new file has only one filled. */

@@ -1,12 +1,22 @@
 // The follower's side of a snapshot transfer. It asks for the list of files and then for the files, a few pieces at a time,
 // and verifies each file when it is complete. Verified files outlast a failed transfer: the next one fetches only the others.
+// It asks for no file that the disk has no room for.
 
-import { type IncomingFiles, type OfferedFiles, pieceChecksum } from "../../log/mod.ts";
+import {
+  type DiskBytes,
+  type FileError,
+  type IncomingFiles,
+  type OfferedFiles,
+  pieceChecksum,
+} from "../../log/mod.ts";
 import { type ListPiece, parseOffer } from "../peer-codec.ts";
 import { listOf, PIECE_BYTES, type PieceHead, type TransferOptions } from "./file-transfer.ts";
+import type { Shortage } from "./shortage.ts";
+import { needsOf } from "./snapshot-needs.ts";
 
 /** Dependencies of the follower's side of a snapshot transfer. */
 interface ReceiveOptions extends TransferOptions {
+  readonly shortage: Shortage;
   /** The id of a peer's data directory. */
   readonly incarnationOf: (nodeId: string) => string;
   /** Called when all files of the snapshot are received and verified. */
@@ -47,6 +57,8 @@ interface Fetching {
   writing: number;
   verifying: number;
   bytes: number;
+  /** Whether the disk was found to have room for all files as they arrive. */
+  hasRoom: boolean;
 }
 
 /** Whether only this node's disk has work left. Then nothing that the sender does or omits ends the transfer. */
@@ -154,7 +166,9 @@ export class FileReceiver {
       writing: 0,
       verifying: 0,
       bytes: 0,
+      hasRoom: false,
     };
+    if (this.#options.shortage.awaitsSnapshot) return;
     logger.info("receiving_files", {
       node: from,
       index: offer.index,
@@ -164,7 +178,8 @@ export class FileReceiver {
   }
 
   /** Requests the next pieces, or completes the transfer. */
-  #ask({ from, index, fetching }: Receiving): void {
+  #ask(receiving: Receiving): void {
+    const { from, index, fetching } = receiving;
     if (fetching === undefined) return;
     const { complete, logger, nowMs, sendControl, tuning } = this.#options;
     const { incoming, awaited, list } = fetching;
@@ -173,6 +188,7 @@ export class FileReceiver {
       const { file, position } = fetching;
       const offered = incoming.files[file];
       if (offered === undefined) break;
+      if (position === 0 && !this.#mayBegin(receiving, fetching)) return;
       if (position === 0) fetching.unwritten.set(file, Math.ceil(offered.bytes / PIECE_BYTES));
       awaited.set(`${file} ${position}`, { file, position });
       fetching.activeMs = nowMs();
@@ -186,6 +202,44 @@ export class FileReceiver {
     if (awaited.size + fetching.writing + fetching.verifying > 0) return;
     logger.info("received_files", { node: from, index, bytes: fetching.bytes });
     complete(incoming);
+  }
+
+  /** Whether the next file may be requested. Files that fit only once they are compressed here come one at a time. */
+  #mayBegin(receiving: Receiving, fetching: Fetching): boolean {
+    if (fetching.hasRoom) return true;
+    if (fetching.awaited.size + fetching.writing + fetching.verifying > 0) return false;
+    const { free, asSent, atLeast, expected } = this.#needsOf(fetching);
+    fetching.hasRoom = !free.isBelow(asSent);
+    if (fetching.hasRoom || !free.isBelow(atLeast)) return true;
+    this.#refuse(receiving, fetching, expected.minus(free));
+    return false;
+  }
+
+  #needsOf({ incoming }: Fetching): ReturnType<typeof needsOf> {
+    return needsOf(incoming, this.#options, this.#compresses(incoming));
+  }
+
+  /** A sender of 0.4.0 sends plain files, although it may store them compressed. */
+  #compresses({ offer }: IncomingFiles): boolean {
+    return offer.stored === undefined && this.#options.log.rewriter.compresses;
+  }
+
+  /** Ends a transfer for lack of room. The leader sends entries if it has them, and otherwise repeats its offer. */
+  #refuse({ from, index }: Receiving, { incoming }: Fetching, lacking: DiskBytes): void {
+    incoming.discard(true);
+    this.#options.shortage.refused(incoming.offer, lacking);
+    this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false });
+    this.#receiving = undefined;
+  }
+
+  #diskFailed(receiving: Receiving, fetching: Fetching, error: FileError): void {
+    if (error.kind === "no_space") {
+      // A quota can refuse writes although the file system has room.
+      this.#refuse(receiving, fetching, this.#needsOf(fetching).expected);
+      return;
+    }
+    this.#discard();
+    this.#fail(receiving, error.message);
   }
 
   /** Handles a received piece of a snapshot file. */
@@ -205,8 +259,7 @@ export class FileReceiver {
       fetching.writing -= 1;
       if (this.#receiving?.fetching !== fetching) return;
       if (error !== undefined) {
-        this.#discard();
-        this.#fail(receiving, error.message);
+        this.#diskFailed(receiving, fetching, error);
         return;
       }
       const left = (fetching.unwritten.get(file) ?? 0) - 1;
@@ -220,18 +273,18 @@ export class FileReceiver {
     const { incoming } = fetching;
     fetching.unwritten.delete(file);
     fetching.verifying += 1;
-    incoming.verifyFile(file, (error) => {
+    const verified = (error: FileError | undefined): void => {
       fetching.verifying -= 1;
       if (this.#receiving?.fetching !== fetching) return;
       receiving.lastMs = this.#options.nowMs();
-      if (error === undefined) this.#ask(receiving);
-      else if (error.kind === "damaged")
+      if (error === undefined) {
+        this.#options.shortage.progressed();
+        this.#ask(receiving);
+      } else if (error.kind === "damaged")
         this.#fail(receiving, error.message, incoming.files[file]?.name);
-      else {
-        this.#discard();
-        this.#fail(receiving, error.message);
-      }
-    });
+      else this.#diskFailed(receiving, fetching, error);
+    };
+    incoming.verifyFile(file, verified, this.#compresses(incoming));
   }
 
   /** Declines the received snapshot: this node has got the same log entries, or more, in another way. */
@@ -268,7 +321,8 @@ export class FileReceiver {
     const receiving = this.#receiving;
     if (receiving === undefined) {
       // Entries can arrive in place of another offer, and they need the space more.
-      if (log.isFull || committedIndex() >= (this.#incoming?.offer.index ?? 0)) this.#discard();
+      const isInTheWay = log.isFull && !this.#options.shortage.awaitsSnapshot;
+      if (isInTheWay || committedIndex() >= (this.#incoming?.offer.index ?? 0)) this.#discard();
       return;
     }
     if (hasArrived(receiving)) return;

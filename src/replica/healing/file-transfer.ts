@@ -5,14 +5,17 @@
 import { encodeText } from "../../lib/bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import {
-  type Disk,
   type DiskFile,
   FileError,
   filesOf,
   type OfferedFiles,
+  type PlainDisk,
   pieceChecksum,
+  plainName,
   type SegmentLog,
+  sentFilesOf,
 } from "../../log/mod.ts";
+import { FEATURE } from "../../model/features.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
@@ -29,6 +32,7 @@ export function listOf(offer: OfferedFiles): { readonly id: number; readonly tex
 export interface TransferOptions {
   readonly tuning: ReplicaTuning;
   readonly log: SegmentLog;
+  readonly disk: PlainDisk;
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly sendControl: (to: string, message: ControlMessage) => void;
@@ -46,13 +50,12 @@ export interface PieceHead {
 
 /** Dependencies of the leader's side of a snapshot transfer. */
 interface SendOptions extends TransferOptions {
-  readonly disk: Disk;
   /** Sends a peer a piece of a snapshot file. Returns false if the send queue is full. */
   readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
   /** Sends a list of files behind the pieces that were sent before, so that none of them is taken for a piece of its files. */
   readonly sendList: (to: string, message: ControlMessage) => void;
-  /** Whether a peer understands a list of files in pieces. */
-  readonly takesPieces: (nodeId: string) => boolean;
+  /** The highest feature level that both this node and a peer know. */
+  readonly sharedLevel: (nodeId: string) => number;
 }
 
 type OfferedFile = ReturnType<typeof filesOf>[number];
@@ -62,8 +65,8 @@ interface Sending {
   readonly offer: OfferedFiles;
   readonly list: ReturnType<typeof listOf>;
   readonly offered: readonly OfferedFile[];
-  /** The files that stay open during the transfer. Any other one is opened for each piece. */
-  readonly files: Map<number, DiskFile>;
+  /** The files whose removal waits for the transfer. */
+  readonly pin: { has(name: string): boolean };
   /** Whether a file of the snapshot cannot be opened any more, so that another snapshot must follow. */
   isOutdated: boolean;
   /** Time of the follower's last request in this snapshot transfer. */
@@ -116,7 +119,7 @@ export class FileSender {
     // Offer no snapshot with uncommitted entries: a damaged segment is sealed early, and may end with such entries.
     if (offer.index > this.#options.committedIndex()) return undefined;
     // The follower may be in the middle of receiving this snapshot, so repeat the same offer. The log may consist of other
-    // files by now, but the offered files are still open.
+    // files by now, but the offered files are pinned.
     const known = this.#sending.get(to);
     if (known?.offer.index === offer.index) {
       known.lastMs = now;
@@ -127,48 +130,70 @@ export class FileSender {
     const segments = this.#options.log.segments.all();
     if (segments.some((file) => file.isDamaged && this.#rejected.includes(file.sequence)))
       return undefined;
-    const offered = filesOf(offer);
     // Send no snapshot that is much larger than the entries the follower lacks: entries arrive during each transfer, so transfers would never end.
     if (
-      offered.reduce((sum, { bytes }) => sum + bytes, 0) >
+      filesOf(offer).reduce((sum, { bytes }) => sum + bytes, 0) >
       this.#options.tuning.filesPerEntriesMax * entryBytes
     ) {
       this.#tooMuchMs.set(to, now);
       return undefined;
     }
     this.end(to);
-    const files = new Map<number, DiskFile>();
-    const times = { lastMs: now, offeredMs: now, isUnheard: false };
-    const flags = { isOutdated: false, isOver: false };
-    const list = listOf(offer);
+    this.#begin(to, this.#takesStored(to) ? this.#asStored(offer) : offer);
+    return offer;
+  }
+
+  #takesStored(to: string): boolean {
+    return this.#options.sharedLevel(to) >= FEATURE.storedTransfers;
+  }
+
+  /** A file that is compressed later still travels plain. */
+  #asStored(offer: OfferedFiles): OfferedFiles {
+    const { files } = this.#options.disk;
+    const stored = filesOf(offer).map(({ name, kind }) => {
+      const sizeOf = (table: string): number => files.size(name.replace(kind, table)) ?? 0;
+      return [files.compressedBytes(name) ?? 0, sizeOf("index") + sizeOf("delta")] as const;
+    });
+    return { ...offer, stored };
+  }
+
+  #begin(to: string, offer: OfferedFiles): void {
+    const { log, logger, nowMs } = this.#options;
+    const kinds = new Map(filesOf(offer).map(({ name, kind }) => [name, kind]));
+    // On a short disk, freeing space goes first: a follower that misses a file gets a new offer, and keeps what it has. The
+    // base stays in any case, because it is fetched last and replaced often.
+    const has = (name: string): boolean =>
+      log.space.isShort ? kinds.get(name) === "base" : kinds.has(name);
+    const pin = { has };
+    log.jobs.pin(pin);
     this.#sending.set(to, {
       offer,
-      list,
-      offered,
-      files,
-      ...times,
-      ...flags,
+      list: listOf(offer),
+      offered: sentFilesOf(offer),
+      pin,
+      lastMs: nowMs(),
+      offeredMs: nowMs(),
+      isUnheard: false,
+      isOutdated: false,
+      isOver: false,
       reads: 0,
       unsent: [],
     });
-    // A merge or compaction may delete files before the follower asks, but an open file stays readable. The base and the
-    // oldest segments go first.
-    for (const [file, { name, kind }] of offered.entries()) {
-      const isHeld = file < this.#options.tuning.offeredOpenMax || kind === "base";
-      const open = isHeld ? this.#open(name) : undefined;
-      if (open !== undefined) files.set(file, open);
-    }
-    this.#options.logger.info("offering_files", { node: to, index: offer.index });
-    return offer;
+    logger.info("offering_files", { node: to, index: offer.index });
   }
 
   /** Handles a follower's request for the list of files in the offered snapshot, from `position` of its text on. */
   list(to: string, index: number, position: number): void {
-    const { nowMs, sendList, takesPieces, tuning } = this.#options;
+    const { nowMs, sendList, sharedLevel, tuning } = this.#options;
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== index) return;
     sending.lastMs = nowMs();
-    if (!takesPieces(to)) {
+    // The follower has returned to an older version since the offer.
+    if (sending.offer.stored !== undefined && !this.#takesStored(to)) {
+      sending.isOutdated = true;
+      return;
+    }
+    if (sharedLevel(to) < FEATURE.listPieces) {
       sendList(to, { kind: "files", offer: sending.offer });
       return;
     }
@@ -193,8 +218,8 @@ export class FileSender {
     if (offered === undefined || position >= offered.bytes) return;
     // Ignore excess requests for file pieces: the follower has retried while the first replies are still being sent.
     if (sending.reads >= this.#options.tuning.piecesUnderWayMax) return;
-    const held = sending.files.get(file);
-    const open = held ?? this.#open(offered.name);
+    const name = plainName(offered.name);
+    const open = this.#open(offered.name);
     if (open === undefined) {
       sending.isOutdated = true;
       return;
@@ -206,13 +231,12 @@ export class FileSender {
     const done = (): void => {
       this.#pieces.push(memory);
       sending.reads -= 1;
-      if (held === undefined) open.close();
-      this.#close(sending);
+      open.close();
     };
     sending.reads += 1;
     this.#options.disk.read(open, position, memory, length).then(
       (count) => {
-        if (count !== length) log.scrubFiles([offered.name]);
+        if (count !== length) log.scrubFiles([name]);
         const bytes = memory.subarray(0, count);
         const head = { transfer, file, checksum: pieceChecksum(bytes), position };
         const send = (): boolean =>
@@ -222,8 +246,8 @@ export class FileSender {
       },
       // If reading the snapshot file fails, send nothing: the follower times out, and then is offered a snapshot again.
       (error: unknown) => {
-        log.readFailed(offered.name, error);
-        if (offered.kind === "base") log.scrubFiles([offered.name]);
+        log.readFailed(name, error);
+        if (offered.kind === "base") log.scrubFiles([name]);
         done();
       },
     );
@@ -244,16 +268,9 @@ export class FileSender {
       return this.#options.disk.open(name);
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
-      if (error.kind === "not_found") this.#options.log.scrubFiles([name]);
+      if (error.kind === "not_found") this.#options.log.scrubFiles([plainName(name)]);
       return undefined;
     }
-  }
-
-  /** Closes the files of a snapshot transfer that has ended, once no piece of them is being read. */
-  #close(sending: Sending): void {
-    if (!sending.isOver || sending.reads > 0) return;
-    for (const file of sending.files.values()) file.close();
-    sending.files.clear();
   }
 
   /** Called when a follower connects. Until it requests files, assume that it has missed an earlier snapshot offer. */
@@ -299,7 +316,7 @@ export class FileSender {
     const fetched = (this.#fetched.get(to) ?? []).map(({ name }) => name);
     this.#fetched.delete(to);
     if (!isInstalled) {
-      const names = rejected === undefined ? fetched : [rejected];
+      const names = rejected === undefined ? fetched : [plainName(rejected)];
       this.#rejected = names.map((name) => Number.parseInt(name, 10));
       this.#options.log.scrubFiles(names);
     }
@@ -319,7 +336,7 @@ export class FileSender {
     this.#sending.delete(to);
     sending.isOver = true;
     this.#flush(sending);
-    this.#close(sending);
+    this.#options.log.jobs.release(sending.pin);
   }
 
   /** Ends the snapshot transfers to all followers. */

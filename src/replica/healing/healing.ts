@@ -1,8 +1,7 @@
 // Re-syncs members that lack data: sends snapshots to followers that are far behind, receives a snapshot when this node is
 // far behind, and replaces damaged entries and records with a peer's copies.
 
-import type { Disk, IncomingFiles } from "../../log/mod.ts";
-import { FEATURE } from "../../model/features.ts";
+import { DiskBytes, type IncomingFiles, type PlainDisk } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
 import type { Intake } from "../intake.ts";
@@ -18,11 +17,13 @@ import { FileReceiver } from "./file-receiver.ts";
 import { FileSender, type TransferOptions } from "./file-transfer.ts";
 import { RecordRepairs } from "./record-repairs.ts";
 import { Repairs } from "./repairs.ts";
+import { Shortage } from "./shortage.ts";
 import { TombstoneGuard } from "./tombstone-guard.ts";
 
 /** Coordinates one replica's snapshot transfers and its repairs of damaged data, for itself and for its peers. */
 export class Healing {
   readonly repairs: Repairs;
+  readonly shortage: Shortage;
   /** Number of log entries that were fetched from peers because they were lost or damaged on this node. */
   repairedEntries = 0;
   readonly #consensus: Consensus;
@@ -34,18 +35,20 @@ export class Healing {
 
   constructor(
     consensus: Consensus,
-    disk: Disk,
+    disk: PlainDisk,
     offsets: PartitionOffsets,
     intake: Intake,
     isReady: () => boolean,
   ) {
     const { clock, log, logger, transport, tuning } = consensus;
     this.#consensus = consensus;
+    this.shortage = new Shortage(consensus, disk.files);
     const send = (to: string, kind: string, parts: readonly Uint8Array[]): void =>
       consensus.send(to, kind, "bulk", parts);
     const shared = {
       tuning,
       log,
+      disk,
       logger,
       nowMs: () => clock.monotonicMs(),
       sendControl: (to: string, message: ControlMessage) => consensus.sendControl(to, message),
@@ -69,9 +72,10 @@ export class Healing {
         this.repairedEntries += entries;
       },
     });
-    this.#sender = this.#newSender(shared, disk);
+    this.#sender = this.#newSender(shared);
     this.#receiver = new FileReceiver({
       ...shared,
+      shortage: this.shortage,
       incarnationOf: (nodeId) => transport.link(nodeId).hello?.incarnation ?? "",
       complete: (incoming) => {
         this.#incoming = incoming;
@@ -80,16 +84,15 @@ export class Healing {
     });
   }
 
-  #newSender(shared: TransferOptions, disk: Disk): FileSender {
+  #newSender(shared: TransferOptions): FileSender {
     const consensus = this.#consensus;
     const { clock, transport } = consensus;
     return new FileSender({
       ...shared,
-      disk,
       sendPiece: (to, piece, bytes) =>
         transport.send(to, "bulk", [encodePieceHead(piece, clock.wallMs()), bytes]),
       sendList: (to, message) => consensus.sendControl(to, message, true),
-      takesPieces: (nodeId) => this.#sharedLevel(nodeId) >= FEATURE.listPieces,
+      sharedLevel: (nodeId) => this.#sharedLevel(nodeId),
     });
   }
 
@@ -188,6 +191,9 @@ export class Healing {
       case "wantPiece":
         this.#sender.piece(from, message);
         break;
+      case "outlook":
+        this.shortage.leaderSize = new DiskBytes(message.bytes);
+        break;
       case "wantEntries":
         this.repairs.serve(from, message.index, message.lastIndex);
         break;
@@ -217,6 +223,9 @@ export class Healing {
   tick(): void {
     this.#receiver.tick();
     this.repairs.tick();
+    this.shortage.tick(this.repairs.lacking);
+    // Offered files are not pinned any more once the disk is short.
+    if (this.#sender.isBusy) this.#consensus.log.jobs.release();
     for (const { to, index } of this.#sender.unanswered()) this.#offerAgain(to, index);
     for (const to of this.#sender.expired()) this.#consensus.drive({ kind: "snapshotFailed", to });
   }

@@ -3,7 +3,7 @@
 // same checksum as the damaged segment, so that wrong data is never accepted.
 
 import type { Logger } from "../../lib/logger.ts";
-import type { LiveSegment, SegmentLog, SegmentRepair } from "../../log/mod.ts";
+import { DiskBytes, type LiveSegment, type SegmentLog, type SegmentRepair } from "../../log/mod.ts";
 import type { Intake } from "../intake.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
@@ -48,6 +48,19 @@ export class Repairs {
     return this.#damaged.length;
   }
 
+  /** The disk space for which a repair waits, with the reserve. */
+  get lacking(): DiskBytes {
+    const { log, peers } = this.#options;
+    const waiting = this.#damaged.find((damaged) => !this.#hasRoomFor(damaged));
+    if (waiting === undefined || peers().length === 0) return DiskBytes.NONE;
+    return new DiskBytes(waiting.position).plus(log.space.reserve).minus(log.space.free);
+  }
+
+  /** The copy is plain at first. It may use the reserve: on a short disk it is compressed at once. */
+  #hasRoomFor({ isRepairing, position }: LiveSegment): boolean {
+    return isRepairing || this.#options.log.space.has(new DiskBytes(position));
+  }
+
   /** Queues a damaged segment for repair. */
   add(segment: LiveSegment, message: string): void {
     if (this.#damaged.includes(segment)) return;
@@ -65,7 +78,9 @@ export class Repairs {
     this.#forgetGone();
     // Without a connected peer, no damaged segment can be repaired.
     if (this.#options.peers().length === 0) return;
-    this.#options.records.tick(this.#damaged.find((damaged) => !this.#hasEntries(damaged)));
+    this.#options.records.tick(
+      this.#damaged.find((damaged) => !this.#hasEntries(damaged) && this.#hasRoomFor(damaged)),
+    );
     if (this.#isBusy || this.#damaged.length === 0) return;
     if (this.#repair === undefined) {
       if (this.#options.nowMs() >= this.#notBeforeMs) this.#begin();
@@ -101,7 +116,10 @@ export class Repairs {
 
   #begin(): void {
     const segment = this.#damaged.find(
-      (damaged) => this.#hasEntries(damaged) && this.#options.log.mayRepair(damaged),
+      (damaged) =>
+        this.#hasEntries(damaged) &&
+        this.#hasRoomFor(damaged) &&
+        this.#options.log.mayRepair(damaged),
     );
     if (segment === undefined) return;
     const repair = this.#options.log.repair(segment);

@@ -98,6 +98,7 @@ test("a queue's problems: no worker, dropped jobs and lost jobs, each for an hou
 test.each([
   [{}, []],
   [{ diskFreeBytes: GIB / 2 }, ["disk_full"]],
+  [{ lackingBytes: 1 }, ["disk_too_small"]],
   [{ diskFreeBytes: 1.5 * GIB }, ["disk_short"]],
   [{ diskFreeBytes: 40 * GIB, diskBytes: 1000 * GIB }, ["disk_short"]],
   [{ memoryBytes: 3.5 * GIB, damagedFiles: 1 }, ["memory_short", "records_damaged"]],

@@ -215,11 +215,10 @@ test("a follower whose list is outdated gets the new one instead of a piece of a
 });
 
 test.each([
-  [1024, 1],
-  [2, 2],
-])("files are reclaimed during a transfer (%d are held open: %d offers)", (openMax, offers) => {
+  [false, 1],
+  [true, 2],
+])("files are reclaimed during a transfer (short disk: %p, %d offers)", (isShort, offers) => {
   const { cluster, leader, wiped, expectWhole } = withWiped();
-  Object.assign(leader.replica.consensus.tuning, { offeredOpenMax: openMax });
   const name = offeredBy(leader)[5]?.name ?? "";
   let isPaused = true;
   rewrite(leader, (message) =>
@@ -229,12 +228,16 @@ test.each([
   cluster.until(() => wiped.hasSaid("receiving_files"));
   cluster.good(leader.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 90 }));
   leader.broker.compact();
-  cluster.until(() => leader.disk.files.size(name) === undefined);
+  cluster.until(() => offeredBy(leader).every((file) => file.name !== name));
+  Object.defineProperty(leader.replica.log.space, "isShort", { value: isShort });
+  cluster.pass(1000);
+  expect(leader.disk.files.size(name) === undefined).toBe(isShort);
   isPaused = false;
   cluster.until(() => wiped.hasSaid("files_installed"), 20_000);
 
   expect(said(leader, "offering_files")).toHaveLength(offers);
   expectWhole();
+  expect(leader.disk.files.size(name)).toBeUndefined();
 });
 
 test("a message that the queue of a connected peer refuses is reported, once in a while", () => {

@@ -124,9 +124,11 @@ export class Followers {
       if (span === undefined) return;
       // Raft's state may have changed during the disk read: the follower may no longer need these entries.
       const next = raft.role === "leader" && raft.term === term ? nextAppend(raft, to) : undefined;
-      if (next?.kind === "append" && next.prevIndex === prevIndex) this.#send(to, prevIndex, span);
+      const isWanted = next?.kind === "append" && next.prevIndex === prevIndex;
+      const isRefused = isWanted && !this.#send(to, prevIndex, span);
       log.entries.release(span);
-      this.#consensus.wantTurn();
+      // While the follower's queue is full, another turn would only read the same entries again.
+      if (!isRefused) this.#consensus.wantTurn();
     };
     // Ignore a failed read of entries here: the log reader reports damage itself, which stops the node or starts a repair.
     reading.then(done, () => done(undefined));

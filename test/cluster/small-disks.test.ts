@@ -72,7 +72,11 @@ async function reclaimNewest(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   const lastIndex = (await leader.lastIndex()) ?? 0;
   await makeTopic(cluster, "dead");
-  await store(cluster, "dead", Array.from({ length: 14 }, (_, i) => `${i}`.padEnd(250_000, "d")));
+  await store(
+    cluster,
+    "dead",
+    Array.from({ length: 14 }, (_, i) => `${i}`.padEnd(250_000, "d")),
+  );
   await send(await cluster.leader(), "DELETE", "/broker/topics/dead");
   for (const node of cluster.running)
     await cluster.until(`${node.id} has reclaimed`, async () => {

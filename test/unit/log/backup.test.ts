@@ -9,6 +9,7 @@ import { Restore } from "../../../src/log/backup/restore.ts";
 import { FileError } from "../../../src/log/disk.ts";
 import { readManifest } from "../../../src/log/format/manifest.ts";
 import type { LiveSegment } from "../../../src/log/mod.ts";
+import { readMeta } from "../../../src/log/recovery/identity.ts";
 import { withoutFile } from "../../support/log/log-directory.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -293,3 +294,25 @@ test("a segment without entries is not part of a backup, even if the previous se
   }
   expect(found).toBe(3);
 });
+
+test.each([
+  [4, true, true],
+  [4, false, false],
+  [3, true, false],
+])(
+  "a restore at level %d with compression %p has compressed files: %p",
+  (level, compresses, has) => {
+    const options = { ...OPTIONS, featureLevelMax: level };
+    const node = SimNode.ready(simDisk(), options);
+    const topic = node.topic("t");
+    for (let i = 0; i < 40; i++) node.produce(topic, `${i}`.padEnd(6000, "x"));
+    const disk = simDisk(99);
+    const restored = new Restore(disk.files, { nodeId: "node1", randomId, compresses });
+    new BackupParser(restored).feed(drain(node, begin(node)));
+    restored.finish();
+
+    expect(disk.files.list().some((name) => name.endsWith(".zst"))).toBe(has);
+    expect(readMeta(disk.files)?.format).toBe(has ? 6 : 3);
+    expect(SimNode.ready(disk, options).texts(topic)).toEqual(node.texts(topic));
+  },
+);

@@ -30,7 +30,7 @@ export interface ClaimName {
   readonly nonce: string;
 }
 
-const SIGN_KEY = /^[^/]+\/(claim|named|heir)-(?:(\d{10})-)?([0-9a-f]{16,32})$/;
+const SIGN_KEY = /^[^/]+\/(claim|named|heir|window)-(?:(\d{10})-)?([0-9a-f]{16,32})$/;
 const LOG_KEY = /^[^/]+\/log\/(\d{16})-(\d{16})-(\d{16})-([0-9a-f]{8})$/;
 const CHECKPOINT_KEY = /^[^/]+\/checkpoint\/(\d{16})-([0-9a-f]{16})\/(?:\d{10}|done)?$/;
 const PACK_KEY = /^[^/]+\/pack\/(\d{10})\/(\d{10})-([0-9a-f]{16})(?:-(\d{10})-[0-9a-f]{16})?$/;
@@ -55,7 +55,11 @@ export const namedKey = (clusterId: string, nonce: string): string => `${cluster
 /** The object whose presence stops all deletions of a cluster and of its copies. */
 export const contestKey = (clusterId: string): string => `${clusterId}/contest`;
 
-/** Parses a key of `heirRecordKey`, `claimKey` or `namedKey`. Only a claim has a number. */
+/** The object that says that a leader with this backup window may be running. */
+export const windowKey = (clusterId: string, keepMs: number): string =>
+  `${clusterId}/window-${pad(keepMs, 16)}`;
+
+/** Parses a key of `windowKey`, `heirRecordKey`, `claimKey` or `namedKey`. Only a claim has a number, and a window stands in place of the nonce. */
 export function parseSignKey(key: string): (ClaimName & { readonly kind: string }) | undefined {
   const [, kind = "", number = 0, nonce] = SIGN_KEY.exec(key) ?? [];
   return nonce === undefined ? undefined : { kind, number: Number(number), nonce };

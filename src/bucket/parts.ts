@@ -30,9 +30,17 @@ export interface BucketSettings {
  */
 export type Fence = "unchecked" | "foreign" | "diverged" | "inherited";
 
-/** The kinds of work that can fail. `upload` is that of the log, `erase` the rewriting of packs, `check` that of the backup, and `listing` that of all packs. */
+/** The kinds of work that can fail. `upload` is that of the log, `erase` the rewriting of packs, `check` that of the backup, `listing` that of all packs, and `notice` a new leader's wait before it deletes. */
 export type BucketWork =
-  "upload" | "checkpoint" | "pack" | "delete" | "erase" | "check" | "listing" | "credentials";
+  | "upload"
+  | "checkpoint"
+  | "pack"
+  | "delete"
+  | "erase"
+  | "check"
+  | "listing"
+  | "notice"
+  | "credentials";
 
 /** Why a kind of work fails. */
 export interface Failure {

@@ -25,12 +25,13 @@ export class BucketService implements Work {
   constructor(given: BucketParts) {
     this.#reach = new Reach(given);
     const parts = { ...given, bucket: this.#reach.bucket };
-    this.#backup = new Backup(parts);
+    const rounds = new Rounds(parts);
+    this.#backup = new Backup(parts, rounds);
     const finder = new PackFinder(parts);
     this.#works = [
       this.#backup,
       new PackReader(parts, finder),
-      new Rounds(parts),
+      rounds,
       new PackExpiry(parts, finder),
     ];
   }

@@ -66,6 +66,8 @@ export const FEATURE = {
   compressedFiles: 4,
   /** Feature: a snapshot's files travel as they are stored. The levels of the two nodes decide. */
   storedTransfers: 5,
+  /** Feature: every leader records its backup window in the bucket, so the records of other windows can go. */
+  bucketWindows: 5,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

@@ -31,6 +31,7 @@ const WORKS = {
   erase: ["bucket_upkeep_failing", "erase deleted records in packs"],
   check: ["bucket_upkeep_failing", "check the backup"],
   listing: ["bucket_upkeep_failing", "check the packs"],
+  notice: ["bucket_upkeep_failing", "check that the folder is its own"],
   credentials: ["bucket_credentials_failing", "renew its credentials"],
 } as const satisfies Record<BucketWork, unknown>;
 

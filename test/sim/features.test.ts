@@ -32,6 +32,7 @@ const DRAWS: Record<string, number> = {
   queueSteering: cluster.steering,
   bucketClaims: cluster.bucket,
   uploadReports: cluster.bucket,
+  bucketWindows: cluster.bucket,
   hooks: cluster.hooks,
   packSuccessors: cluster.bucket,
   schedules: cluster.schedules,

@@ -5,6 +5,7 @@ import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";
 import { fail, type Result } from "../../lib/result.ts";
 import { type Refusal, refuse } from "../../model/errors.ts";
 import { Deposed } from "../../replica/mod.ts";
+import type { Rounds } from "../packs/rounds.ts";
 import type { BucketParts } from "../parts.ts";
 import { Audit } from "./audit.ts";
 import { Checkpoints } from "./checkpoints.ts";
@@ -19,6 +20,7 @@ import { Sweeper } from "./sweeper.ts";
 /** Starts and ends the backup with this node's terms as the leader. */
 export class Backup {
   readonly #parts: BucketParts;
+  readonly #rounds: Rounds;
   readonly #progress: Progress;
   #leading:
     | {
@@ -33,7 +35,8 @@ export class Backup {
   /** The last entry of the newest checkpoint that an earlier term of this node knew. */
   #checkpointIndex = 0;
 
-  constructor(parts: BucketParts) {
+  constructor(parts: BucketParts, rounds: Rounds) {
+    this.#rounds = rounds;
     this.#parts = parts;
     this.#progress = new Progress(parts);
     parts.broker.backups.claimBucket = (request) => this.#claim(request);
@@ -131,7 +134,7 @@ export class Backup {
       this.#checkpointIndex = 0;
       checkpoints.start(found);
       new Audit(lead, guard, shipper, checkpoints).start(found);
-      new Sweeper(lead, guard).start();
+      new Sweeper(lead, guard, this.#rounds).start();
     });
   }
 }

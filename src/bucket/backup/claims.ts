@@ -27,6 +27,11 @@ export interface Claims {
   readonly lineage?: string | undefined;
   /** The bucket in which the cluster has found that a copy writes there. */
   readonly fencedAt?: string | undefined;
+  /** The horizon that waits for a notice period across terms, and the last one that has waited for a whole period. */
+  readonly waiting?: { readonly index: number; readonly steps: number } | undefined;
+  readonly clearedIndex?: number | undefined;
+  /** The writers of unrecorded packs, each with an index after which no entry records a pack of it. */
+  readonly endedWriters?: Readonly<Record<string, number>> | undefined;
 }
 
 const PLACE = {

@@ -10,10 +10,11 @@ import {
   logFolder,
   markerKey,
   parseLogKey,
+  windowKey,
 } from "../layout.ts";
 import type { Fence } from "../parts.ts";
 import { listAll } from "../port.ts";
-import { foldersOf, packsOf } from "./catalog.ts";
+import { foldersOf, listCheckpoints, packsOf } from "./catalog.ts";
 import { type Found, findEnd, readHeader } from "./chain.ts";
 import {
   changeClaims,
@@ -41,6 +42,11 @@ const FENCES = {
   },
 } as const;
 
+/** Stands for the window of a version that recorded none. */
+const UNKNOWN_WINDOW_MS = Number.MAX_SAFE_INTEGER;
+/** One look allows this many deletions, which start together. A listing costs as much as an upload. */
+const DELETIONS_AT_ONCE = 16;
+
 /** The looks of one leader at its folder. */
 export class Guard {
   /** The keys that this leader has uploaded since its last look. They need no comparison. */
@@ -49,6 +55,8 @@ export class Guard {
   signs: Signs | undefined;
   /** What the first look has found, even if it could not write its claim. */
   found: Found | undefined;
+  /** The windows of the leaders before this one. */
+  windows: readonly number[] = [];
   readonly #lead: Loops;
   /** The next look lists the log objects after this key. */
   #after: string | undefined;
@@ -72,12 +80,16 @@ export class Guard {
     // A claim is in the bucket before its leader's objects, so it is listed after them.
     const signs = await this.#lookAtSigns();
     const ends = endsOf(found);
-    const verdicts = [];
-    for (const { index, checksum } of ends) verdicts.push(await this.#compare(index, checksum));
+    let differs = false;
+    for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
     const bound = uploadBound(signs.claims, claimsOf(parts.replica));
-    if (verdicts.includes("differs") || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
+    if (differs || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
       await this.#diverge(bound === undefined);
-    if (verdicts.at(-1) === "unknown" && bound === undefined) await this.#contest();
+    const isUsed = signs.hasMarker || signs.hasPacks || ends.length > 0;
+    this.windows = isUsed && signs.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : signs.windows;
+    for (const keepMs of [...this.windows, parts.settings.keepMs])
+      if (!signs.windows.includes(keepMs))
+        await lead.bucket.put(windowKey(lead.clusterId, keepMs), encodeText(lead.clusterId));
     if (!signs.hasMarker)
       await lead.bucket.put(markerKey(lead.clusterId), encodeText(lead.clusterId));
     await this.#showClaim();
@@ -109,10 +121,22 @@ export class Guard {
     await this.#looking;
   }
 
-  /** Deletes an object, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
-  async delete(key: string): Promise<void> {
+  /** Deletes objects straight after a look, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
+  async delete(...keys: readonly string[]): Promise<void> {
+    const { bucket, parts } = this.#lead;
+    if (keys.length === 0) return;
     await this.permit();
-    if (!this.#lead.parts.status.isContested) await this.#lead.bucket.delete(key);
+    if (parts.status.isContested || (await this.#lookAtSigns()).isContested) return;
+    if (parts.status.fence !== undefined) throw new NotNow("Another look has found a copy");
+    await Promise.all(keys.map((key) => bucket.delete(key)));
+  }
+
+  /** Deletes any number of objects, in no certain order. */
+  async deleteAll(keys: AsyncIterable<string> | Iterable<string>): Promise<void> {
+    const batch: string[] = [];
+    for await (const key of keys)
+      if (batch.push(key) === DELETIONS_AT_ONCE) await this.delete(...batch.splice(0));
+    await this.delete(...batch);
   }
 
   async #look(): Promise<void> {
@@ -128,10 +152,17 @@ export class Guard {
     }
     const signs = await this.#lookAtSigns();
     const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
-    // The folder was emptied, or has lost the claim, so the backup must begin again.
-    if (!signs.hasMarker || (hasClaims(lead.parts.replica) && bound !== Infinity)) lead.end();
-    const verdict = newest && (await this.#compare(newest.last, newest.checksum));
-    if (verdict === "differs") await this.#diverge(bound === undefined);
+    const { replica, settings } = lead.parts;
+    // The folder was emptied, or has lost a sign of this leader, so the backup must begin again.
+    const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
+    if (!isSigned || (hasClaims(replica) && bound !== Infinity)) lead.end();
+    // Without claims, a checkpoint may be all that a copy has written.
+    const checkpoint = hasClaims(replica)
+      ? undefined
+      : (await listCheckpoints(bucket, clusterId)).at(-1);
+    const isAhead = await this.#isAhead(checkpoint?.index ?? 0);
+    if (isAhead || (newest && (await this.#differs(newest.last, newest.checksum))))
+      await this.#diverge(bound === undefined);
     this.uploaded.clear();
     this.#after = after;
     this.#passed(nowMs);
@@ -155,18 +186,23 @@ export class Guard {
     return signs;
   }
 
-  /** Compares a committed entry with the log's. A reclaimed one is `unknown`. */
-  async #compare(index: number, checksum: number): Promise<"same" | "differs" | "unknown"> {
+  /** Whether the log lacks a committed entry. That may also come from a newer leader of this cluster. */
+  async #isAhead(index: number): Promise<boolean> {
+    const { replica } = this.#lead.parts;
+    if (index > replica.appliedIndex) await this.#lead.confirm();
+    return index > replica.appliedIndex;
+  }
+
+  /** Compares a committed entry with the log's. A reclaimed one proves nothing: if this is a copy, its original will notice. */
+  async #differs(index: number, checksum: number): Promise<boolean> {
     const lead = this.#lead;
     const { replica } = lead.parts;
-    // The entry may come from a newer leader of this cluster.
-    if (index > replica.appliedIndex) await lead.confirm();
-    if (index > replica.appliedIndex) return "differs";
+    if (await this.#isAhead(index)) return true;
     lead.check();
     const { compacted } = replica.log.segments;
-    if (index < compacted.index) return "unknown";
+    if (index < compacted.index) return false;
     const { checksum: own } = index > compacted.index ? await readHeader(lead, index) : compacted;
-    return own === checksum ? "same" : "differs";
+    return own !== checksum;
   }
 
   #passed(lookedMs: number): void {

@@ -18,13 +18,14 @@ const EVENTS = {
   erase: "bucket_sweep_failed",
   check: "bucket_check_failed",
   listing: "bucket_check_failed",
+  notice: "bucket_check_failed",
 } as const satisfies Partial<Record<BucketWork, string>>;
 
 /** A reason outside the bucket to try again later. */
 export class NotNow extends Error {}
 
 /** How often the backup does each kind of work. A short window shortens all of them. */
-export const rhythmOf = ({ settings: { keepMs }, tuning }: BucketParts) => ({
+export const rhythmOf = ({ settings, tuning }: BucketParts, keepMs = settings.keepMs) => ({
   lookMs: Math.min(tuning.lookMs, keepMs / 3),
   sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
   checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),

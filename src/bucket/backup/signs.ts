@@ -22,6 +22,8 @@ export interface Signs {
   readonly named: readonly string[];
   /** The clusters whose take-over of the folder was recorded. Only the one in the object `heir` counts. */
   readonly heirs: readonly string[];
+  /** The backup windows of the leaders that may be running, in milliseconds. */
+  readonly windows: readonly number[];
 }
 
 /** Lists the top of a folder. */
@@ -37,6 +39,7 @@ export async function readSigns(bucket: Bucket, folder: string): Promise<Signs> 
     isContested: keys.includes(contestKey(folder)),
     claims: of("claim"),
     named: of("named").map(({ nonce }) => nonce),
+    windows: of("window").map(({ nonce }) => Number(nonce)),
     heirs: of("heir").map(({ nonce }) => nonce),
   };
 }

@@ -9,38 +9,51 @@ import {
   logFolder,
   parseLogKey,
 } from "../layout.ts";
-import { listAll } from "../port.ts";
-import { type Done, listCheckpoints, type NamedPacks } from "./catalog.ts";
+import type { Rounds } from "../packs/rounds.ts";
+import { type ListedObject, listAll } from "../port.ts";
+import { type Done, listCheckpoints, type NamedPacks, packsOf } from "./catalog.ts";
 import { readOwnDone } from "./chain.ts";
-import { claimsOf } from "./claims.ts";
+import { changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { ownerOf, readHeirs, recordOnlySource } from "./heirs.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
 import { judgeBy, listPacks } from "./named-packs.ts";
+import { Notice } from "./notice.ts";
 import { Trimmer } from "./trimmer.ts";
+
+/** Condemns nothing. */
+const NO_HORIZON: NamedPacks = { topicIdMax: -1, topics: [] };
+/** The log keeps this many ended writers. Others wait until the packs of these are gone. */
+const ENDED_WRITERS_MAX = 256;
 
 /** The deletions of one term. */
 export class Sweeper {
   readonly lead: Loops;
   readonly #guard: Guard;
   readonly #trimmer: Trimmer;
+  readonly #notice: Notice;
+  readonly #rounds: Rounds;
   /** When all packs were last listed, and the index of the horizon then. */
   #listed = { atMs: -Infinity, index: 0 };
 
-  constructor(lead: Loops, guard: Guard) {
+  constructor(lead: Loops, guard: Guard, rounds: Rounds) {
     this.lead = lead;
     this.#guard = guard;
+    this.#rounds = rounds;
+    this.#notice = new Notice(lead, guard);
     this.#trimmer = new Trimmer(lead, guard);
   }
 
   start(): void {
     const { lead } = this;
+    this.#notice.start();
     this.#trimmer.start();
     lead.run(async () => {
       for (;;) {
         const { sweepMs } = rhythmOf(lead.parts);
         await lead.persist("delete", () => this.#sweep(), { restMs: sweepMs / 12 });
-        await lead.sleep(sweepMs);
+        const untilMs = lead.nowMs + sweepMs;
+        await lead.until(() => lead.nowMs >= untilMs || this.#notice.hasEndedWait);
       }
     });
   }
@@ -56,13 +69,13 @@ export class Sweeper {
     // Checkpoints go first, so that each complete one has its log and its packs. An abandoned attempt with the horizon's
     // index stays, because its description may still arrive.
     for (const name of names) if (name.index < index) await this.#deleteCheckpoint(clusterId, name);
-    await this.#deleteLog(clusterId, index);
+    await this.#guard.deleteAll(this.#logKeys(clusterId, index));
     await this.#deleteOldClaims();
     if (index === this.#listed.index && nowMs - this.#listed.atMs < rhythmOf(parts).checkpointMs)
       return;
     const inherited = await this.#inherited();
+    await this.deletePacks(horizon ?? NO_HORIZON, index);
     if (horizon !== undefined) {
-      await this.deletePacks(horizon);
       for (const folder of inherited) await this.#sweepInherited(folder, horizon);
       this.#trimmer.want(horizon, [clusterId, ...inherited]);
     }
@@ -72,34 +85,57 @@ export class Sweeper {
   async #horizonOf(names: readonly CheckpointName[]): Promise<Done | undefined> {
     const { parts } = this.lead;
     const nowMs = parts.replica.time.now();
+    const { clearedIndex } = this.#notice;
+    let wantedIndex = 0;
     let oldest: Done | undefined;
     let horizon: Done | undefined;
     for (const name of names) {
       const done = await readOwnDone(this.lead, name);
       if (done === undefined) continue;
       oldest ??= done;
-      if (done.takenMs <= nowMs - parts.settings.keepMs) horizon = done;
+      const isOld = done.takenMs <= nowMs - parts.settings.keepMs;
+      if (isOld && name.index <= clearedIndex) horizon = done;
+      else if (isOld) wantedIndex = name.index;
       parts.status.restorableFromMs = (horizon ?? oldest).applied.timestampMs;
       // A time in the future is that of a wrong clock. Such a checkpoint is at least as old as the next one.
-      if (horizon !== done && done.takenMs <= nowMs) break;
+      if (!isOld && done.takenMs <= nowMs) break;
     }
+    this.#notice.wantedIndex = wantedIndex;
     return horizon;
   }
 
-  /** Deletes the packs in the cluster's own folder that the horizon condemns. */
-  async deletePacks(horizon: NamedPacks): Promise<void> {
-    const { bucket, clusterId } = this.lead;
-    const judge = judgeBy(horizon, clusterId);
-    for await (const pack of listPacks(bucket, clusterId))
-      if (judge(pack) === "condemned") await this.#guard.delete(pack.key);
+  /** Deletes the packs in the cluster's own folder that the horizon condemns, or lacks although their writer had ended before its `index`. */
+  async deletePacks(horizon: NamedPacks, index = 0): Promise<void> {
+    const { bucket, clusterId, parts } = this.lead;
+    const [before, now] = [
+      judgeBy(horizon, clusterId),
+      judgeBy(packsOf(parts.replica.state), clusterId),
+    ];
+    const { endedWriters = {} } = claimsOf(parts.replica);
+    const writers = new Set<string>();
+    await this.#deleteIf(listPacks(bucket, clusterId), (pack) => {
+      if (before(pack) !== "unknown") return before(pack) === "condemned";
+      const endIndex = endedWriters[pack.writer] ?? Infinity;
+      if (endIndex <= index) return true;
+      if (endIndex < Infinity || now(pack) === "unknown") writers.add(pack.writer);
+      return false;
+    });
+    const ended = [...writers]
+      .filter((one) => !this.#rounds.mayRecord(one))
+      .slice(0, ENDED_WRITERS_MAX);
+    if (ended.every((writer) => writer in endedWriters)) return;
+    // If this node still leads after the listing, no writer in it is that of a later leader.
+    await this.lead.confirm();
+    const ends = ended.map((one) => [one, endedWriters[one] ?? parts.replica.appliedIndex + 1]);
+    await changeClaims(this.lead, () => ({ endedWriters: Object.fromEntries(ends) }));
   }
 
   /** Those that the log has dropped. They prove nothing any more. */
   async #deleteOldClaims(): Promise<void> {
     const { clusterId, parts } = this.lead;
     const first = claimsOf(parts.replica).history[0]?.number ?? 0;
-    for (const claim of this.#guard.signs?.claims ?? [])
-      if (claim.number < first) await this.#guard.delete(claimKey(clusterId, claim));
+    const old = this.#guard.signs?.claims.filter(({ number }) => number < first) ?? [];
+    await this.#guard.deleteAll(old.map((claim) => claimKey(clusterId, claim)));
   }
 
   /** The other folders that this cluster owns beyond doubt. Reports the others that it has taken over. */
@@ -121,24 +157,32 @@ export class Sweeper {
     const { bucket } = this.lead;
     for (const name of await listCheckpoints(bucket, folder))
       await this.#deleteCheckpoint(folder, name);
-    await this.#deleteLog(folder, Infinity);
+    await this.#guard.deleteAll(this.#logKeys(folder, Infinity));
     const judge = judgeBy(horizon, folder);
-    for await (const pack of listPacks(bucket, folder))
-      if (judge(pack) !== "named") await this.#guard.delete(pack.key);
+    await this.#deleteIf(listPacks(bucket, folder), (pack) => judge(pack) !== "named");
   }
 
   async #deleteCheckpoint(folder: string, name: CheckpointName): Promise<void> {
     await this.#guard.delete(checkpointKey(folder, name, "done"));
-    for await (const { key } of listAll(this.lead.bucket, checkpointFolder(folder, name)))
-      await this.#guard.delete(key);
+    await this.#deleteIf(listAll(this.lead.bucket, checkpointFolder(folder, name)), () => true);
   }
 
-  async #deleteLog(folder: string, upTo: number): Promise<void> {
+  #deleteIf<T extends ListedObject>(
+    listed: AsyncIterable<T>,
+    isDead: (one: T) => boolean,
+  ): Promise<void> {
+    async function* keys(): AsyncGenerator<string> {
+      for await (const one of listed) if (isDead(one)) yield one.key;
+    }
+    return this.#guard.deleteAll(keys());
+  }
+
+  async *#logKeys(folder: string, upTo: number): AsyncGenerator<string> {
     for await (const { key } of listAll(this.lead.bucket, logFolder(folder))) {
       const name = parseLogKey(key);
       if (name === undefined) continue;
       if (name.first > upTo) return;
-      if (name.last <= upTo) await this.#guard.delete(key);
+      if (name.last <= upTo) yield key;
     }
   }
 }

@@ -34,6 +34,8 @@ export class Rounds {
   #isBusy = false;
   /** Undefined until the next round draws one: no two uploads may have the same name. */
   #writer: string | undefined;
+  /** The writer of the round that runs. */
+  #busyWriter: string | undefined;
   /** The files at the last round that found nothing to do, and the time at which it is repeated anyway. */
   #idle = { files: "", untilMs: 0 };
   #nextUploadMs = 0;
@@ -69,8 +71,14 @@ export class Rounds {
       .catch((error) => this.#failed(error))
       .finally(() => {
         this.#isBusy = false;
+        this.#busyWriter = undefined;
         status.roundBytes = 0;
       });
+  }
+
+  /** Whether this node may still record a pack of a writer. Once false, that stays so. */
+  mayRecord(writer: string): boolean {
+    return writer === this.#writer || writer === this.#busyWriter;
   }
 
   close(): void {
@@ -98,6 +106,7 @@ export class Rounds {
     status.roundBytes = 2 * memoryBytes;
     this.#writer ??= this.#parts.writer();
     const writer = this.#writer;
+    this.#busyWriter = writer;
     const waiting = [...topics];
     topics.clear();
     while (waiting.length > 0) {
@@ -106,7 +115,7 @@ export class Rounds {
           // A deleted topic's numbers begin again, and a backup may still need its first pack.
           if (this.#parts.replica.state.byId(topic.id) !== topic) return;
           const head = await this.#upload(topic, runs, writer, pace);
-          await this.#record(topic, head);
+          await this.#record(topic, head, pace);
         }),
       );
       for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
@@ -152,14 +161,14 @@ export class Rounds {
   }
 
   /** Writes an uploaded pack into the log, unless its topic has changed. */
-  async #record(topic: Topic, head: PackHead): Promise<void> {
+  async #record(topic: Topic, head: PackHead, { term }: Pace): Promise<void> {
     const { broker, replica, status, logger } = this.#parts;
     const { state } = replica;
     const { number, writer } = head;
     const { clusterId } = replica.self;
     const recorded = await broker.controls.submit(() => {
       const isNext = state.byId(topic.id) === topic && state.packs.nextNumber(topic.id) === number;
-      if (!isNext || !isPackable(topic) || status.fence !== undefined)
+      if (term.isOver || !isNext || !isPackable(topic) || status.fence !== undefined)
         return { answer: succeed(false) };
       const newest = state.packs.storedOf(topic.id).at(-1);
       const first = newest?.writer === writer && newest.last + 1 === number ? newest.first : number;

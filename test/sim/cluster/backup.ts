@@ -91,6 +91,7 @@ export class BackupJudge {
   }
 
   #stored(key: string, bytes: Uint8Array): void {
+    claim(!key.endsWith("/contest"), "A cluster without a copy contests its folder");
     const checksum = crc32(bytes);
     claim((this.#checksums.get(key) ?? checksum) === checksum, `${key} gets a second content`);
     const isNew = !this.#checksums.has(key);
@@ -143,16 +144,13 @@ export class BackupJudge {
       claim(missingPacks === 0, `${id} misses packs`);
     }
     if (settings.keepMs > SHORT_WINDOW_MS) return;
-    // Until its feature level is raised, an upgraded or a new log has no claims, so a gap can make a leader contest its own folder.
-    // It then deletes nothing.
-    const beganWithoutClaims = world.plan.upgrade || !world.plan.isFormed;
-    if (beganWithoutClaims && statuses.values().some(({ isContested }) => isContested)) return;
     const judge = judgeBy(this.#packs, clusterId);
     const isGarbage = (key: string): boolean => {
       const pack = parsePackKey(key);
       if (pack !== undefined && judge(pack) === "named")
         return this.#erasure.hasDeleted(key, lastIndex);
-      if (pack !== undefined) return judge(pack) === "condemned";
+      if (pack !== undefined)
+        return !this.#namedAt.has(namedKeyOf(key)) || judge(pack) === "condemned";
       return (
         (parseLogKey(key)?.last ?? (parseCheckpointKey(key)?.index ?? Infinity) + 1) <= lastIndex
       );

@@ -1,6 +1,7 @@
 // One single-node cluster of a family that shares a simulated bucket.
 
-import { type NamedPacks, packsOf } from "../../../src/bucket/backup/catalog.ts";
+import { type Done, type NamedPacks, packsOf } from "../../../src/bucket/backup/catalog.ts";
+import { parseCheckpointKey, parseLogKey } from "../../../src/bucket/layout.ts";
 import {
   type Bucket,
   BucketService,
@@ -22,7 +23,7 @@ export interface Home {
   readonly prng: Prng;
   readonly clock: TestClock;
   readonly store: SimBucket;
-  readonly settings: BucketSettings;
+  readonly settings: Omit<BucketSettings, "keepMs">;
   readonly tuning: BucketTuning;
   readonly compression: Partial<LogLimits>;
   /** Puts the judge between a cluster and the bucket. */
@@ -30,16 +31,27 @@ export interface Home {
   fail(error: unknown): void;
 }
 
+/** In what the clusters of a family differ. */
+export interface Traits {
+  readonly keepMs: number;
+  /** By how much the wall clock is ahead. */
+  readonly skewMs: number;
+}
+
 /** A cluster, from its first start until it is stopped for good. */
 export class Relative {
   readonly name: string;
+  readonly traits: Traits;
+  /** The checkpoints of its own history, oldest first. */
+  readonly checkpoints: Done[] = [];
   node!: SimNode;
   status!: BucketStatus;
   isRunning = true;
   readonly #home: Home;
   #service!: BucketService;
 
-  constructor(name: string, home: Home, disk: SimDisk) {
+  constructor(name: string, home: Home, disk: SimDisk, traits: Traits) {
+    this.traits = traits;
     this.name = name;
     this.#home = home;
     this.#start(disk);
@@ -53,6 +65,15 @@ export class Relative {
     return packsOf(this.node.replica.state);
   }
 
+  /** Whether a restore within its window needs a checkpoint or a log object. */
+  restoresFrom(key: string): boolean {
+    const fromMs = this.node.replica.time.now() - this.traits.keepMs;
+    const horizon =
+      this.checkpoints.findLast(({ takenMs }) => takenMs <= fromMs) ?? this.checkpoints[0];
+    const index = parseCheckpointKey(key)?.index ?? (parseLogKey(key)?.last ?? 0) - 1;
+    return index >= (horizon?.applied.index ?? Infinity);
+  }
+
   restart(): void {
     this.#start(this.node.disk.reopened());
   }
@@ -60,7 +81,9 @@ export class Relative {
   #start(disk: SimDisk): void {
     const home = this.#home;
     const { prng, store, settings, tuning } = home;
-    const node = new SimNode(disk, { limits: { ...LIMITS, ...home.compression } }, home.clock);
+    const { keepMs, skewMs } = this.traits;
+    const clock = Object.create(home.clock, { wallMs: { value: () => home.clock.wall + skewMs } });
+    const node = new SimNode(disk, { limits: { ...LIMITS, ...home.compression } }, clock);
     this.node = node;
     this.status = new BucketStatus();
     const isAlive = (): boolean => this.isRunning && this.node === node;
@@ -69,7 +92,7 @@ export class Relative {
       broker: node.broker,
       bucket: home.watched(this, store.portOf({ deliver: (reply) => isAlive() && reply() })),
       zstd: SIM_ZSTD,
-      settings,
+      settings: { ...settings, keepMs },
       tuning,
       status: this.status,
       logger: silentLogger,

@@ -5,7 +5,7 @@ import { drainMicrotasks } from "bun:jsc";
 import { foldersOf } from "../../../src/bucket/backup/catalog.ts";
 import { recordHeir } from "../../../src/bucket/backup/heirs.ts";
 import { judgeBy } from "../../../src/bucket/backup/named-packs.ts";
-import { heirKey, parsePackKey, parseSignKey } from "../../../src/bucket/layout.ts";
+import { heirKey, parsePackKey, parseSignKey, windowKey } from "../../../src/bucket/layout.ts";
 import {
   BUCKET_TUNING,
   type Bucket,
@@ -15,6 +15,7 @@ import {
   restoreFrom,
   takeOver,
 } from "../../../src/bucket/mod.ts";
+import { decodeText } from "../../../src/lib/bytes.ts";
 import { FatalError } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { FileError } from "../../../src/log/mod.ts";
@@ -30,7 +31,7 @@ import type { SeedResult } from "../run-seed.ts";
 import type { Findable, SeedOptions } from "../search.ts";
 import { claim } from "../shadow.ts";
 import { Trace } from "../trace.ts";
-import { type Home, hexOf, Relative } from "./relative.ts";
+import { type Home, hexOf, Relative, type Traits } from "./relative.ts";
 
 /** The planted bugs. */
 export const FAMILY_PLANTED = {
@@ -38,6 +39,8 @@ export const FAMILY_PLANTED = {
   borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 3 },
   /** No copy learns of another. */
   contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 5 },
+  /** A copy takes its own window for that of its original. */
+  window_ignored: { violation: /deletes \S+\/pack\/\S+ which belongs to its original/, hint: 1 },
 } satisfies Record<string, Findable>;
 type FamilyBug = keyof typeof FAMILY_PLANTED;
 export const FAMILY_BUGS = Object.keys(FAMILY_PLANTED) as FamilyBug[];
@@ -46,8 +49,9 @@ const ACTS = 24;
 const RUNNING_MAX = 4;
 const TICK_MS = 50;
 const KEEP_MS = 3000;
-/** A cluster learns of a new owner within a third of the window. */
-const NOTICE_MS = KEEP_MS / 3 + TICK_MS;
+const KEEP_MS_MAX = 30_000;
+/** A deletion follows its look at once, so it can miss a new owner only while the reply is on its way. */
+const LATENCY_MS_MAX = 20;
 const FREE_BYTES = 2 ** 28;
 const TOPIC = { name: "t", partitions: 2, mode: "sealed", ttlMs: 0, maxBytes: 0 } as const;
 
@@ -76,12 +80,15 @@ class Family implements Home {
     this.trace = trace;
     this.#bug = bug;
     this.compression = drawCompression(prng, features);
-    const faults = { latencyMsMax: 20, failing: this.#pick([0, 0, 0.03]), lateMsMax: 300 };
+    const faults = {
+      latencyMsMax: LATENCY_MS_MAX,
+      failing: this.#pick([0, 0, 0.03]),
+      lateMsMax: 300,
+    };
     this.store = new SimBucket(prng.fork("requests"), this.clock.monotonicMs, faults);
     this.settings = {
       place: "bucket",
       intervalMs: this.#pick([100, 1000]),
-      keepMs: KEEP_MS,
       localBytes: 1,
       memoryBytes: 3_000_000,
       bytesPerSecond: 1 << 26,
@@ -142,7 +149,19 @@ class Family implements Home {
       this.#bug === "contest_lost" && key.endsWith("/contest");
     return {
       ...bucket,
-      put: (key, bytes) => (isLost(key) ? Promise.resolve() : bucket.put(key, bytes)),
+      put: (key, bytes) => {
+        if (key.endsWith("/done")) by.checkpoints.push(JSON.parse(decodeText(bytes.subarray(8))));
+        return isLost(key) ? Promise.resolve() : bucket.put(key, bytes);
+      },
+      list: async (prefix, options) => {
+        const listing = await bucket.list(prefix, options);
+        if (this.#bug !== "window_ignored") return listing;
+        const key = windowKey(by.id, by.traits.keepMs);
+        const objects = listing.objects.map((one) =>
+          one.key.includes("/window-") ? { ...one, key } : one,
+        );
+        return { ...listing, objects };
+      },
       delete: (key) => {
         if (this.store.objects.has(key)) this.#judgeDeletion(by, key);
         return bucket.delete(key);
@@ -163,17 +182,20 @@ class Family implements Home {
     const isSign = parseSignKey(key) !== undefined || ["heir", "contest"].includes(kind);
     if (by === owner || isSign || this.clock.monotonic < (this.#graces.get(by) ?? 0)) return;
     const kin = by.id === owner?.id ? "its original" : "the cluster";
-    if (needs(owner) || by.id !== owner?.id)
+    // Checkpoints go first, and would hide the loss of records that the planted bug must show.
+    const isBackup = owner?.isRunning && owner.restoresFrom(key) && this.#bug !== "window_ignored";
+    if (needs(owner) || isBackup || by.id !== owner?.id)
       this.fail(new Error(`${by.name} deletes ${key}, which belongs to ${kin} ${owner?.name}`));
   }
 
-  #add(how: string, files?: SimDirectory): Relative {
+  #add(how: string, files?: SimDirectory, traits?: Traits): Relative {
+    const usual = { keepMs: this.#pick([KEEP_MS, KEEP_MS, KEEP_MS_MAX]), skewMs: 0 };
     const disk = new SimDisk({ prng: this.prng.fork(`disk ${this.#all.length}`) }, files);
-    const one = new Relative(`c${this.#all.length}`, this, disk);
+    const one = new Relative(`c${this.#all.length}`, this, disk, traits ?? usual);
     this.#all.push(one);
     if (!this.#originals.has(one.id)) this.#originals.set(one.id, one);
     this.trace.startNumber += 1;
-    this.trace.event("start", `${one.name} ${how} as ${one.id}`);
+    this.trace.event("start", `${one.name} ${how} as ${one.id} ${JSON.stringify(one.traits)}`);
     return one;
   }
 
@@ -189,7 +211,7 @@ class Family implements Home {
       ...Array(4).fill((one: Relative) => this.#write(one)),
       ...Array(3).fill((one: Relative) => this.#remove(one)),
       ...Array(3).fill(() => this.#restore()),
-      (one) => this.#copy(one),
+      ...Array(2).fill((one: Relative) => this.#copy(one)),
       (one) => this.#restart(one),
       (one) => this.#restart(one),
       (one) => this.#claimIfFenced(one),
@@ -242,14 +264,23 @@ class Family implements Home {
     one.isRunning = false;
   }
 
-  /** Starts a snapshot of a cluster's volume, at once or when the original has moved on. */
+  /** Starts a snapshot of a cluster's volume, at once or when the original has moved on, often with another window or clock. */
   #copy(one: Relative): void {
     if (this.#running.length >= RUNNING_MAX) return;
     const files = one.node.disk.files.copy(FREE_BYTES);
+    const checkpoints = [...one.checkpoints];
     if (this.prng.chance(0.4)) this.#write(one);
     if (this.prng.chance(0.3)) this.#restart(one);
     this.#pass(this.#pick([0, 0, 1200]));
-    this.#add(`copied from ${one.name}`, files);
+    const keepMs = this.#pick([one.traits.keepMs, KEEP_MS / 10, KEEP_MS / 10, KEEP_MS_MAX]);
+    const skewMs = this.#pick([0, 0, 100 * KEEP_MS, -100 * KEEP_MS]);
+    const copy = this.#add(`copied from ${one.name}`, files, { keepMs, skewMs });
+    copy.checkpoints.push(...checkpoints);
+    if (this.prng.chance(0.5)) return;
+    // The original is idle meanwhile, so it looks at the bucket only when it sweeps.
+    this.#remove(copy);
+    if (this.prng.chance(0.3)) this.#restart(copy);
+    this.#pass(KEEP_MS);
   }
 
   #placeOf(clusterId: string) {
@@ -304,7 +335,7 @@ class Family implements Home {
       `${owner.name} is displaced without its name`,
     );
     for (const one of this.#all)
-      if (one.id === owner.id) this.#graces.set(one, this.clock.monotonic + NOTICE_MS);
+      if (one.id === owner.id) this.#graces.set(one, this.clock.monotonic + LATENCY_MS_MAX + 1);
     this.#heirs.set(owner.id, heir.id);
     const folders = [source.id, ...foldersOf(heir.packs)];
     if (how === "take-over") waitFor(this, takeOver(bucket, plan, heir.id));
@@ -334,7 +365,8 @@ class Family implements Home {
   /** After the operator's word, every cluster that was not replaced has a backup that reaches its newest entry. */
   #finish(): void {
     this.store.faults = { ...this.store.faults, failing: 0 };
-    this.#pass(KEEP_MS);
+    // Every cluster looks at the bucket meanwhile.
+    this.#pass(KEEP_MS_MAX / 3 + 1000);
     for (const one of this.#running) {
       if (!one.isRunning || this.#heirs.has(one.id)) continue;
       if (this.#originals.get(one.id) !== one) continue;

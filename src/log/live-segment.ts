@@ -13,6 +13,7 @@ import {
   type EntryHeader,
   SEGMENT_DATA_START,
   type SegmentHeader,
+  sealedBytes,
 } from "./format/segment.ts";
 import { visitEntries } from "./format/segment-scan.ts";
 
@@ -125,7 +126,7 @@ export const diskBytesOf = ({ stored, fileBytes }: LiveSegment): DiskBytes =>
 
 /** The preallocated pages that a sealed segment has not used, until they are cut off. */
 export function tailOf(file: LiveSegment): DiskBytes {
-  const used = new DiskBytes(Math.ceil(file.position / SEGMENT_DATA_START) * SEGMENT_DATA_START);
+  const used = new DiskBytes(sealedBytes(file.position));
   const hasTail = !file.isCompressed && used.isBelow(diskBytesOf(file));
   return hasTail ? diskBytesOf(file).minus(used) : DiskBytes.NONE;
 }

@@ -5,7 +5,7 @@ import type { Files, ReadableFiles } from "../disk.ts";
 import { firstFrameOf, headerOf, saltOf, visitWhole } from "./damaged-segment.ts";
 import { fileName, parseFileName } from "./files.ts";
 import { EMPTY_MANIFEST, type SealedSegment } from "./manifest.ts";
-import { CHAIN_START, SEGMENT_DATA_START } from "./segment.ts";
+import { CHAIN_START, sealedBytes } from "./segment.ts";
 import { type EntryVisitor, isZeroFrom } from "./segment-scan.ts";
 
 /** A segment file. */
@@ -70,8 +70,6 @@ export function extentOf(
     if (index === lastIndex) end = position + bytes;
   };
   const { chain, position } = visitWhole(files, { name, salt, end, chain: CHAIN_START }, visit);
-  if (chain.index >= lastIndex) return { end, missingBytes: 0 };
-  // Sealing truncates a segment to its last used page. Zeros in that page show that no write has followed.
-  const isSealed = size === position - (position % SEGMENT_DATA_START) + SEGMENT_DATA_START;
-  return isSealed && isZeroFrom(files, name, position, size) ? { end, missingBytes: 0 } : whole;
+  const isSealed = size === sealedBytes(position) && isZeroFrom(files, name, position, size);
+  return isSealed || chain.index >= lastIndex ? { end, missingBytes: 0 } : whole;
 }

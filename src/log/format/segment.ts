@@ -11,6 +11,10 @@ const SEGMENT_MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a segment 
 const SEGMENT_MAGIC_HIGH = 0x47_45_53_52; // "RSEG": the second half of a segment file's magic number "AYDERSEG".
 const SEGMENT_HEADER_BYTES = 56;
 
+/** The size to which sealing truncates a segment. Some zeros stay after `end`, which show that no write is cut off. */
+export const sealedBytes = (end: number): number =>
+  end - (end % SEGMENT_DATA_START) + SEGMENT_DATA_START;
+
 /** The header at the start of a segment file of the log. */
 export interface SegmentHeader {
   readonly sequence: number;

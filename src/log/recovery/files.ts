@@ -8,6 +8,7 @@ import { corrupt } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
 import {
   type ArchiveFile,
+  endOf,
   type Manifest,
   type SealedSegment,
   unbrokenTo,
@@ -16,11 +17,11 @@ import type { Meta } from "../format/metadata.ts";
 import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
 import {
   type ChainEnd,
-  decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_DATA_START,
   type SegmentHeader,
 } from "../format/segment.ts";
+import { type FrameSearch, readSegmentHeader } from "../format/segment-scan.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
 import { runJob } from "../run-job.ts";
 import { StateFileReader, verifyBase } from "../state/state-file.ts";
@@ -29,15 +30,7 @@ import { StateFileReader, verifyBase } from "../state/state-file.ts";
 export type Report = (event: string, fields: Readonly<Record<string, unknown>>) => void;
 
 /** The byte range of a segment that may contain write frames (headers of disk writes). */
-export const markRange = (
-  files: Files,
-  header: SegmentHeader,
-): {
-  readonly name: string;
-  readonly salt: number;
-  readonly from: number;
-  readonly end: number;
-} => {
+export const markRange = (files: Files, header: SegmentHeader): FrameSearch => {
   const name = fileName(header.sequence, "log");
   const end = Math.min(files.size(name) ?? 0, header.fileBytes);
   return { name, salt: header.salt, from: SEGMENT_DATA_START, end };
@@ -72,15 +65,13 @@ export function openSealed(
   previous: ChainEnd,
 ): LiveSegment {
   const name = fileName(segment.sequence, "log");
-  const head = new Uint8Array(SEGMENT_DATA_START);
   const size = files.size(name);
   if (size === undefined || size < segment.validBytes) {
     throw corrupt(
       `Cannot find all of ${name}: it has ${size ?? "no"} bytes of ${segment.validBytes}`,
     );
   }
-  files.read(name, 0, head);
-  const header = decodeSegmentHeader(head);
+  const header = readSegmentHeader(files, name);
   if (typeof header === "string") throw corrupt(`Cannot read ${name}: ${header}`);
   if (header.clusterId !== meta.clusterId)
     throw corrupt(`Cannot use ${name}: it belongs to cluster ${header.clusterId}`);
@@ -91,12 +82,7 @@ export function openSealed(
     fileBytes: header.fileBytes,
     firstIndex: segment.firstIndex,
     previous,
-    chain: {
-      index: segment.lastIndex,
-      term: segment.lastTerm,
-      checksum: segment.lastChecksum,
-      timestampMs: segment.lastTimestampMs,
-    },
+    chain: endOf(segment),
     position: segment.validBytes,
     isDerived: segment.isDerived,
     isDamaged: false,

@@ -181,7 +181,7 @@ class Repair {
     if (index !== undefined && (isFolded || this.#isWhole(delta))) {
       this.#bridge(segment);
       if (!isFolded) this.#fold(delta);
-      const isMade = !this.#isThere(name, validBytes);
+      const isMade = (this.#files.size(name) ?? 0) < validBytes || !headerOf(this.#readable, name);
       if (isMade) this.#loseFile(name, index);
       this.#add({ sealed: segment, salt: salt ?? this.#randomSalt(), index, isMade });
       return;
@@ -394,10 +394,6 @@ class Repair {
     if ((size ?? 0) < bytes) this.#files.write(name, bytes - 1, new Uint8Array(1));
     this.#files.write(name, 0, header);
     this.#files.sync(name);
-  }
-
-  #isThere(name: string, bytes: number): boolean {
-    return (this.#files.size(name) ?? 0) >= bytes && headerOf(this.#readable, name) !== undefined;
   }
 
   #indexOf(sequence: number): SegmentIndex | undefined {

@@ -102,6 +102,7 @@ export class Salvage {
   readonly #packed = new PackedTally();
   readonly #transactions = new TransactionTally();
   readonly #files: SalvageableFiles;
+  readonly #readable: ReadableFiles;
   readonly #names = new Map<number, string>();
   readonly #deleted = new Set<number>();
   /** The topics of a whole base. It has no commands for those that were deleted before it. */
@@ -120,6 +121,7 @@ export class Salvage {
 
   constructor(files: SalvageableFiles, options: SalvageOptions = {}) {
     this.#files = files;
+    this.#readable = withFiller(files);
     this.#topic = options.topic;
     this.#lastIndex = options.lastIndex ?? Number.POSITIVE_INFINITY;
     this.#onCommand = options.onCommand ?? (() => undefined);
@@ -251,7 +253,7 @@ export class Salvage {
       const segment = segments.get(name);
       // An archive has only committed records.
       if (segment === undefined && parseFileName(name)?.kind !== "archive") continue;
-      const lastIndex = segment ? lastIndexOf(this, segment, open) : Infinity;
+      const lastIndex = segment ? lastIndexOf(this.#readable, segment, open) : Infinity;
       const file = {
         name,
         lastIndex,
@@ -273,7 +275,7 @@ export class Salvage {
 
   #manifest(): Manifest | undefined {
     try {
-      return manifestOf(this);
+      return manifestOf(this.#readable);
     } catch (error) {
       if (error instanceof FatalError) return undefined;
       throw error;
@@ -307,7 +309,7 @@ export class Salvage {
     const from =
       file.indexed === undefined
         ? SEGMENT_DATA_START
-        : yield* indexedEntries(this, file.indexed, topicIds, this.#floors);
+        : yield* indexedEntries(this.#readable, file.indexed, topicIds, this.#floors);
     if (from !== undefined) yield* this.#entries(file, from);
   }
 
@@ -318,7 +320,7 @@ export class Salvage {
   ): Generator<FoundEntry, undefined> {
     const size = Math.min(end ?? Infinity, this.#files.size(name) ?? 0);
     const header = newEntryHeader();
-    const window = new Window(this, name, PIECE_BYTES);
+    const window = new Window(this.#readable, name, PIECE_BYTES);
     let isDamaged = false;
     for (let position = from; position + ENTRY_HEADER_BYTES <= size; ) {
       let at = window.need(position, ENTRY_HEADER_BYTES);
@@ -343,15 +345,6 @@ export class Salvage {
       isDamaged = !isBlank;
       position += isBlank ? blankBytes(window, position) : ALIGNMENT;
     }
-  }
-
-  size(name: string): number | undefined {
-    return this.#files.size(name);
-  }
-
-  /** Reads a log file. Unreadable bytes are replaced by filler that cannot begin a log entry. */
-  read(name: string, position: number, into: Uint8Array): number {
-    return readAround(this.#files, name, position, into);
   }
 }
 

@@ -36,9 +36,9 @@ import { type Home, hexOf, Relative, type Traits } from "./relative.ts";
 /** The planted bugs. */
 export const FAMILY_PLANTED = {
   /** A take-over takes every folder with a named pack. */
-  borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 3 },
+  borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 10 },
   /** No copy learns of another. */
-  contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 5 },
+  contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 23 },
   /** A copy takes its own window for that of its original. */
   window_ignored: { violation: /deletes \S+\/pack\/\S+ which belongs to its original/, hint: 1 },
 } satisfies Record<string, Findable>;

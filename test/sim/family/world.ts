@@ -36,11 +36,11 @@ import { type Home, hexOf, Relative, type Traits } from "./relative.ts";
 /** The planted bugs. */
 export const FAMILY_PLANTED = {
   /** A take-over takes every folder with a named pack. */
-  borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 10 },
+  borrowed_taken: { violation: /deletes \S+ which belongs to the cluster/, hint: 56 },
   /** No copy learns of another. */
-  contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 23 },
+  contest_lost: { violation: /deletes \S+ which belongs to its original/, hint: 35 },
   /** A copy takes its own window for that of its original. */
-  window_ignored: { violation: /deletes \S+\/pack\/\S+ which belongs to its original/, hint: 1 },
+  window_ignored: { violation: /deletes \S+\/pack\/\S+ which belongs to its original/, hint: 15 },
 } satisfies Record<string, Findable>;
 type FamilyBug = keyof typeof FAMILY_PLANTED;
 export const FAMILY_BUGS = Object.keys(FAMILY_PLANTED) as FamilyBug[];

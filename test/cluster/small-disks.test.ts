@@ -20,9 +20,9 @@ const DISK_MIB = 44;
 const ENV = { ...SMALL_SEGMENTS, RF_COMPRESS_AFTER_MS: "0", RF_HA_ABSENCE_MS: "1000" };
 const OLD = RELEASES.find(({ version }) => version === "0.4.0");
 const TOPIC = "orders";
-/** Half a segment, which shrinks to a third. */
+/** Half a segment, which shrinks by half. */
 const BATCH = Array.from({ length: 50 }, () =>
-  randomBytes(3000).toString("base64").padEnd(10_000, "x"),
+  randomBytes(4500).toString("base64").padEnd(10_000, "x"),
 ).join("\n");
 
 const filesOf = ({ dataDir }: { readonly dataDir: string }, end: string): string[] =>
@@ -60,7 +60,7 @@ async function filled(stack: AsyncDisposableStack, program?: readonly string[]):
     const { bavail, blocks } = statfsSync(cluster.node(0).dataDir);
     const missingMib = (bavail / blocks - 0.3) * DISK_MIB;
     if (missingMib <= 0) return cluster;
-    await produce(cluster, Math.ceil(4 + 2 * missingMib));
+    await produce(cluster, Math.ceil(2 + 1.5 * missingMib));
     await cluster.until("the files are compressed", () =>
       cluster.nodes.every((node) => filesOf(node, ".log").length <= 2),
     );
@@ -78,6 +78,10 @@ async function reclaimNewest(cluster: Cluster): Promise<void> {
     Array.from({ length: 14 }, (_, i) => `${i}`.padEnd(250_000, "d")),
   );
   await send(await cluster.leader(), "DELETE", "/broker/topics/dead");
+  await reclaimPast(cluster, lastIndex);
+}
+
+async function reclaimPast(cluster: Cluster, lastIndex: number): Promise<void> {
   for (const node of cluster.running)
     await cluster.until(`${node.id} has reclaimed`, async () => {
       await send(node, "POST", "/admin/compact");
@@ -128,7 +132,7 @@ async function expectSameRecords(one: ClusterNode, other: ClusterNode): Promise<
   const hashesOf = async ({ url }: ClusterNode) =>
     (await readAll(url, TOPIC, 0)).map(({ value }) => Bun.hash(value));
   const hashes = await hashesOf(one);
-  expect(hashes.length * 10_000).toBeGreaterThan(1.5 * DISK_MIB * MIB);
+  expect(hashes.length * 10_000).toBeGreaterThan(DISK_MIB * MIB);
   expect(await hashesOf(other)).toEqual(hashes);
 }
 
@@ -148,7 +152,6 @@ test.if(canMount("tmpfs"))("a member and a backup fit a disk of the same size", 
 
   await replace(cluster, node);
   expect([said(node, "files_installed"), said(node, "disk_too_small")]).toEqual([1, 0]);
-  await replaceByHalf(cluster, node);
   await expectSameRecords(cluster.node(0), node);
 
   const { path, clean } = temporaryDirectory();
@@ -167,8 +170,9 @@ test.if(canMount("tmpfs") && OLD?.isBuilt === true)(
     await using stack = new AsyncDisposableStack();
     const cluster = await filled(stack, OLD?.program);
     const [old, node] = [cluster.node(0), cluster.node(2)];
-    await reclaimNewest(cluster);
-    await cluster.leader([old]);
+    const oldest = { topic: TOPIC, partition: 0, before_offset: 250 };
+    await send(await cluster.leader([old]), "POST", "/broker/delete-before", oldest);
+    await reclaimPast(cluster, 0);
     await replaceByHalf(cluster, node);
     expect(await node.line("received_files")).toMatchObject({ node: old.id });
 

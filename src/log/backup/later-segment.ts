@@ -45,9 +45,9 @@ export class LaterSegment {
     files.create(this.#name);
   }
 
-  /** Whether it has reached the size of the largest entry, which is also that of a usual segment. */
+  /** Whether it has the size of a usual segment, or the disk would soon have no room to compress it. */
   get isFull(): boolean {
-    return this.bytes >= ENTRY_BYTES_MAX;
+    return this.bytes >= Math.min(ENTRY_BYTES_MAX, this.#files.freeBytes() / 2);
   }
 
   /** Adds whole entries as one write. */

@@ -114,7 +114,8 @@ test("the files of a former leader make way for those of the next", () => {
   late.disk.files.freeBytesLimit = 520 * KIB;
   cluster.network.throttle(late.id, 60_000);
   late.start();
-  cluster.until(() => compressedOf(late).length >= 15);
+  const isHalfDone = (): boolean => compressedOf(late).length >= 15;
+  cluster.until(isHalfDone);
   cluster.good(cluster.leader().broker.transferLeadership(other.id));
   expectWhole();
   const sources = late.said.filter(({ event }) => event === "received_files");
@@ -153,4 +154,19 @@ test("a repair waits for its room, and names it", () => {
   late.disk.files.freeBytesLimit += lackingOf(late);
   cluster.until(() => late.hasSaid("segment_repaired"));
   expectWhole();
+});
+
+test("a follower that is stuck in entries returns once the leader has deleted enough", () => {
+  const { cluster, late } = filled({ catchUpBytes: 1 << 30 });
+  late.wipe();
+  late.disk.files.freeBytesLimit = 330 * KIB;
+  late.start();
+  cluster.pass(15_000);
+  expect(lackingOf(late)).toBeGreaterThan(0);
+  const { broker } = cluster.leader();
+  cluster.good(broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 76 }));
+  broker.compact();
+  cluster.pass(60_000);
+  cluster.settle();
+  expect(late.broker.stateHash()).toEqual(broker.stateHash());
 });

@@ -9,6 +9,7 @@ export const ASKING_EVENTS: ReadonlySet<string> = new Set([
   "data_is_old_copy",
   "data_quarantined",
   "disk_full",
+  "disk_too_small",
   "fatal",
   "log_damaged",
   "member_address_differs",

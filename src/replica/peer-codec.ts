@@ -38,6 +38,16 @@ export interface UploadReport {
   readonly lackingMs: number;
 }
 
+/** What the leader tells a follower that is behind about its log. Both nodes know level 5. */
+export interface Outlook {
+  readonly kind: "outlook";
+  readonly level: number;
+  /** What its segments and archives occupy. */
+  readonly bytes: number;
+  /** The first entry that it still has. */
+  readonly index: number;
+}
+
 /** Control messages between nodes: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
 export type ControlMessage =
   /** A node without a cluster reports its configured node list to its peers. */
@@ -107,8 +117,7 @@ export type ControlMessage =
     }
   /** Control message: the sender's log is committed and durable up to `index`. */
   | { readonly kind: "position"; readonly index: number }
-  /** The feature level of the leader's log and what that log occupies, for a follower that is behind. Both nodes know level 5. */
-  | { readonly kind: "outlook"; readonly level: number; readonly bytes: number }
+  | Outlook
   /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
 
@@ -333,7 +342,7 @@ function readControl(said: Said): ControlMessage | undefined {
       return isCount(index) ? { kind, index } : undefined;
     case "outlook": {
       const { level, bytes } = said;
-      return isCount(level) && isCount(bytes) ? { kind, level, bytes } : undefined;
+      return isCount(level) && isCount(bytes) && isCount(index) ? { kind, level, bytes, index } : undefined;
     }
     case "uploaded":
       return isCount(index) && isCount(said.lackingMs)

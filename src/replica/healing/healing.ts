@@ -1,7 +1,7 @@
 // Re-syncs members that lack data: sends snapshots to followers that are far behind, receives a snapshot when this node is
 // far behind, and replaces damaged entries and records with a peer's copies.
 
-import { DiskBytes, type IncomingFiles, type PlainDisk } from "../../log/mod.ts";
+import type { IncomingFiles, PlainDisk } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
 import type { Intake } from "../intake.ts";
@@ -192,7 +192,7 @@ export class Healing {
         this.#sender.piece(from, message);
         break;
       case "outlook":
-        this.shortage.leaderSize = new DiskBytes(message.bytes);
+        this.shortage.outlook = message;
         break;
       case "wantEntries":
         this.repairs.serve(from, message.index, message.lastIndex);

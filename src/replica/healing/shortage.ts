@@ -4,11 +4,12 @@
 import { DiskBytes, type Files, type OfferedFiles } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
+import type { Outlook } from "../peer-codec.ts";
 
 /** The disk space that one follower lacks. */
 export class Shortage {
-  /** What the leader's log occupies. A leader of 0.4.0 does not tell. */
-  leaderSize = DiskBytes.NONE;
+  /** A leader of 0.4.0 sends none. */
+  outlook: Outlook | undefined;
   /** Set when the node has decided to delete its log. */
   dropsLog = false;
   readonly #consensus: Consensus;
@@ -42,7 +43,8 @@ export class Shortage {
     const sinceMs = (this.awaitsSnapshot ? this.#refused?.sinceMs : undefined) ?? atMs;
     this.#refused = { offer, lacking, sinceMs };
     const isLasting = atMs - sinceMs >= this.#consensus.tuning.offerAgainMs;
-    this.dropsLog ||= isLasting && this.awaitsSnapshot && this.#shouldDropLog(offer, lacking);
+    if (isLasting && this.awaitsSnapshot && this.#mayDropLog(offer.index))
+      this.dropsLog ||= lacking.isBelow(this.#ownSize());
   }
 
   /** Notes that a file of a snapshot was stored. */
@@ -51,18 +53,18 @@ export class Shortage {
   }
 
   /**
-   * Whether the node should delete its log. It then has no vote until it has caught up, like a node with a new disk. So a
-   * majority without it must be connected, and have all that the snapshot has.
+   * Whether the node may delete its log. It then has no vote until it has caught up, like a node with a new disk. So a
+   * majority without it must be connected, and have committed `index`, which this node lacks.
    */
-  #shouldDropLog(offer: OfferedFiles, lacking: DiskBytes): boolean {
+  #mayDropLog(index: number): boolean {
     const { log, membership, positions, self, transport } = this.#consensus;
     if (!log.space.has(DiskBytes.NONE)) return false;
     const holders = membership.voters.filter((nodeId) => {
       if (nodeId === self.nodeId) return false;
       const { isConnected, hello } = transport.link(nodeId);
-      return isConnected && hello !== undefined && positions.heldBy(hello) >= offer.index;
+      return isConnected && hello !== undefined && positions.heldBy(hello) >= index;
     });
-    return holders.length > membership.voters.length / 2 && lacking.isBelow(this.#ownSize());
+    return holders.length > membership.voters.length / 2;
   }
 
   /** What dropping the log frees. A new log has an active segment too. */
@@ -89,11 +91,16 @@ export class Shortage {
   #forEntries(): DiskBytes | undefined {
     const { clock, log, raft, tuning } = this.#consensus;
     const [nowMs, index] = [clock.monotonicMs(), log.syncedIndex];
-    const isWaiting = raft.role !== "leader" && raft.lastIndex > index && log.isFull;
+    const isWaiting = raft.role !== "leader" && raft.lastIndex > index && log.isFull && log.isIdle;
     if (!isWaiting || index !== this.#stand.index) this.#stand = { index, sinceMs: nowMs };
     if (!isWaiting || nowMs - this.#stand.sinceMs < tuning.offerAgainMs) return undefined;
     const { free, owed, reserve } = log.space;
-    const rest = this.leaderSize.minus(new DiskBytes(log.segmentBytes));
+    const { bytes = 0, index: firstIndex = 1 } = this.outlook ?? {};
+    const rest = new DiskBytes(bytes).minus(new DiskBytes(log.segmentBytes));
+    // The deletion that has shrunk the leader's log may be among the entries that wait. Its files would fit.
+    const isOutgrown = firstIndex > 1 && free.isBelow(owed.times(2)) && rest.plus(owed.times(2)).isBelow(free);
+    if (isOutgrown && nowMs - this.#stand.sinceMs >= tuning.filesGiveUpMs)
+      this.dropsLog ||= this.#mayDropLog(index + 1);
     return DiskBytes.sum([rest.isPositive ? rest : DiskBytes.NONE, owed, reserve]).minus(free);
   }
 }

@@ -73,7 +73,7 @@ const TALKS = [
   ),
   encodeControl({ kind: "empty", nodes: "a b", isBootstrap: true }, 5),
   encodeControl({ kind: "wantPiece", index: 4, file: 1, position: 0 }, 5),
-  encodeControl({ kind: "outlook", level: 5, bytes: 9 }, 5),
+  encodeControl({ kind: "outlook", level: 5, bytes: 9, index: 1 }, 5),
   encodeControl({ kind: "listPiece", index: 4, list: 7, position: 0, length: 9, text: "{" }, 5),
   encodeControl(
     { kind: "wantRecords", index: 4, key: 1, offset: 0, endOffset: 9, cleanTo: 2, wantedTo: 3 },

@@ -170,3 +170,17 @@ test("a follower that is stuck in entries returns once the leader has deleted en
   cluster.settle();
   expect(late.broker.stateHash()).toEqual(broker.stateHash());
 });
+
+test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a log", (count) => {
+  const { cluster, late, leaveBehind, expectWhole } = filled();
+  leaveBehind();
+  late.disk.files.freeBytesLimit = 200 * KIB;
+  late.start();
+  const { shortage } = late.replica.healing;
+  cluster.until(() => shortage.dropsLog);
+  late.disk.crashAfterPrimitives(count);
+  cluster.until(() => cluster.crashed.includes(late));
+  late.start();
+  expectWhole();
+  expect(late.hasSaid("data_quarantined")).toBe(false);
+});

@@ -75,6 +75,7 @@ export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";
 export type { PassedRecords, StoredSlice } from "./read/walk.ts";
 export {
+  canDropLog,
   dropLog,
   hasSetAside,
   type Identity,

@@ -70,7 +70,12 @@ export class ClusterSettings {
     for (const [nodeId, { matchIndex }] of raft.progress) {
       const isBehind = nodeId !== self.nodeId && matchIndex < raft.commitIndex;
       if (isBehind && (this.levelOf(nodeId) ?? 0) >= FEATURE.storedTransfers)
-        this.#consensus.sendControl(nodeId, { kind: "outlook", level, bytes, index: log.firstIndex });
+        this.#consensus.sendControl(nodeId, {
+          kind: "outlook",
+          level,
+          bytes,
+          index: log.firstIndex,
+        });
     }
   }
 

@@ -342,7 +342,9 @@ function readControl(said: Said): ControlMessage | undefined {
       return isCount(index) ? { kind, index } : undefined;
     case "outlook": {
       const { level, bytes } = said;
-      return isCount(level) && isCount(bytes) && isCount(index) ? { kind, level, bytes, index } : undefined;
+      return isCount(level) && isCount(bytes) && isCount(index)
+        ? { kind, level, bytes, index }
+        : undefined;
     }
     case "uploaded":
       return isCount(index) && isCount(said.lackingMs)

@@ -134,6 +134,10 @@ export function writeIdentity(
   replaceFile(files, META_FILE, encodeChecked(meta));
 }
 
+/** Whether the disk has room for the Raft state and the manifest that `dropLog` writes. */
+export const canDropLog = (files: Files): boolean =>
+  files.freeBytes() >= 3 * STATE_SLOT_BYTES + 8 * files.list().length;
+
 /** Empties the log of a closed directory that has just got a new incarnation. Recovery then deletes its files. */
 export function dropLog(files: Files): void {
   const { state, counter } = readPromises(files);

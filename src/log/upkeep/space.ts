@@ -54,8 +54,6 @@ export class DiskSpace {
   /** Whether the file system is so full that it refused a write to a preallocated file. Nothing can be written until space is freed. */
   isOut = false;
   readonly #options: SpaceOptions;
-  /** No job takes the last bytes: the manifest needs them. */
-  readonly #margin: DiskBytes;
   /** What jobs have taken and not written yet, and what they have written. */
   #promised = DiskBytes.NONE;
   #lent = DiskBytes.NONE;
@@ -63,7 +61,6 @@ export class DiskSpace {
 
   constructor(options: SpaceOptions) {
     this.#options = options;
-    this.#margin = new DiskBytes(options.segmentBytes / 32);
     this.free = new DiskBytes(options.files.freeBytes());
   }
 
@@ -94,9 +91,14 @@ export class DiskSpace {
     return this.isFull || this.#usable < 2 * this.#options.reserveBytes;
   }
 
+  /** No job takes the last bytes: the next manifest needs them, which has a row for each file. */
+  margin(files = this.#options.segments.all().length): DiskBytes {
+    return new DiskBytes(this.#options.segmentBytes / 32 + 512 * files);
+  }
+
   /** Whether so much is free, also in the reserve, that no job has taken. */
   has(needs: DiskBytes): boolean {
-    return !this.free.minus(this.#promised).isBelow(needs.plus(this.#margin));
+    return !this.free.minus(this.#promised).isBelow(needs.plus(this.margin()));
   }
 
   /** Whether a job may write `needs` in order to remove `frees`. @param taken The part of `needs` that it already has. */

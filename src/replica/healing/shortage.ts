@@ -1,7 +1,7 @@
 // Knows whether this node's disk is too small to catch up with its leader, and by how much. Decides when the node gives up its
 // own outdated log, because a snapshot fits only in its place.
 
-import { DiskBytes, type Files, type OfferedFiles } from "../../log/mod.ts";
+import { canDropLog, DiskBytes, type Files, type OfferedFiles } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
 import type { Outlook } from "../peer-codec.ts";
@@ -57,8 +57,8 @@ export class Shortage {
    * majority without it must be connected, and have committed `index`, which this node lacks.
    */
   #mayDropLog(index: number): boolean {
-    const { log, membership, positions, self, transport } = this.#consensus;
-    if (!log.space.has(DiskBytes.NONE)) return false;
+    const { membership, positions, self, transport } = this.#consensus;
+    if (!canDropLog(this.#files)) return false;
     const holders = membership.voters.filter((nodeId) => {
       if (nodeId === self.nodeId) return false;
       const { isConnected, hello } = transport.link(nodeId);
@@ -98,7 +98,8 @@ export class Shortage {
     const { bytes = 0, index: firstIndex = 1 } = this.outlook ?? {};
     const rest = new DiskBytes(bytes).minus(new DiskBytes(log.segmentBytes));
     // The deletion that has shrunk the leader's log may be among the entries that wait. Its files would fit.
-    const isOutgrown = firstIndex > 1 && free.isBelow(owed.times(2)) && rest.plus(owed.times(2)).isBelow(free);
+    const isOutgrown =
+      firstIndex > 1 && free.isBelow(owed.times(2)) && rest.plus(owed.times(2)).isBelow(free);
     if (isOutgrown && nowMs - this.#stand.sinceMs >= tuning.filesGiveUpMs)
       this.dropsLog ||= this.#mayDropLog(index + 1);
     return DiskBytes.sum([rest.isPositive ? rest : DiskBytes.NONE, owed, reserve]).minus(free);

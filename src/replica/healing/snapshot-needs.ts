@@ -3,9 +3,6 @@
 import { DiskBytes, type IncomingFiles } from "../../log/mod.ts";
 import type { TransferOptions } from "./file-transfer.ts";
 
-/** The share of a segment that a transfer leaves free, for the manifest and the Raft state. */
-const MARGIN_SHARE = 1 / 16;
-
 /** The room for the files that have yet to come. */
 interface Needs {
   /** What the transfer may use. */
@@ -24,7 +21,7 @@ export function needsOf(
   { disk: { files }, log }: TransferOptions,
   compresses: boolean,
 ): Needs {
-  const margin = new DiskBytes(log.writeBytesMax).times(MARGIN_SHARE);
+  const margin = log.space.margin(incoming.files.length + log.segments.all().length);
   const free = new DiskBytes(files.freeBytes()).minus(log.space.owed).minus(margin);
   const missing: DiskBytes[] = [];
   let { bytes: plainBytes, disk: stored } = log.segments.sums;

@@ -235,9 +235,11 @@ export class Healing {
    */
   #offerAgain(to: string, index: number): void {
     const { raft } = this.#consensus;
-    if (raft.progress.get(to)?.state !== "snapshot") return;
+    const isAwaited = raft.progress.get(to)?.state === "snapshot";
     const isThere = termAt(raft, index) !== undefined;
-    if (!isThere) this.#sender.end(to);
+    // The open files of a transfer keep their disk space.
+    if (!isAwaited || !isThere) this.#sender.end(to);
+    if (!isAwaited) return;
     this.#consensus.drive(
       isThere ? { kind: "snapshotStarted", to, index } : { kind: "snapshotFailed", to },
     );

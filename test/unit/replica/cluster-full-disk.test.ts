@@ -43,3 +43,18 @@ test("if all disks are full, the leader stays leader until another node has free
   other.disk.files.freeBytesLimit = 2 ** 26;
   cluster.until(() => other.replica.isLeading, 30_000);
 });
+
+test("a former leader lets go of the files that it has offered", () => {
+  const cluster = SimCluster.ready({ catchUpBytes: 1 });
+  const topic = cluster.topic("t");
+  for (let i = 0; i < 20; i += 1) cluster.produce(topic, new Uint8Array(10_000));
+  const [leader, [member]] = [cluster.leader(), cluster.followers()];
+  const isHolding = (): boolean =>
+    leader.disk.files.list().some((name) => leader.replica.log.jobs.isPinned(name));
+  member.wipe();
+  member.start();
+  cluster.until(isHolding);
+  cluster.isolate(leader);
+  cluster.pass(4000);
+  expect(isHolding()).toBe(false);
+});

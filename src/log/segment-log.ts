@@ -22,6 +22,7 @@ import {
   putFrame,
   readEntryHeader,
   SEGMENT_DATA_START,
+  sealedBytes,
 } from "./format/segment.ts";
 import { ArchiveRepair } from "./healing/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
@@ -142,7 +143,8 @@ export class SegmentLog {
     this.keys.seal = () => {
       const { active } = this.segments;
       // Its unused end pays for the rest of the next segment.
-      if (!this.space.allows(new DiskBytes(active.position), DiskBytes.NONE)) return false;
+      if (!this.space.allows(new DiskBytes(sealedBytes(active.position)), DiskBytes.NONE))
+        return false;
       [this.#isSealed, this.#awaited] = [true, active];
       return true;
     };

@@ -81,7 +81,7 @@ export function scanArchive(
   if (count < head.length || !isSameHeader(head, wanted)) throw at(0, "no valid header");
   const header = newEntryHeader();
   const commands = new CommandCursor();
-  const walk = new SourceWalk(files, name, SCAN_BYTES);
+  const walk = new SourceWalk(files, name, Math.min(SCAN_BYTES, validBytes));
   let lastKey = -1;
   let nextOffset = 0;
   for (let position = SEGMENT_DATA_START; position < validBytes; position += header.bytes) {

@@ -64,7 +64,8 @@ export class Purge {
     if (!file.isDerived || file.isDamaged || file.isRepairing) return undefined;
     holds.wantedIndex = Math.max(holds.wantedIndex, file.chain.index);
     if (file.chain.index > baseIndex) return "base";
-    const index = Math.min(holds.releasedIndex(), this.#request?.sparedIndex() ?? 0);
+    // A purge frees little, so a short disk is no reason to cost a member its entries.
+    const index = Math.min(holds.releasedIndex(true), this.#request?.sparedIndex() ?? 0);
     return isReleased(file, index) ? file : undefined;
   }
 

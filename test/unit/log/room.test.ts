@@ -155,3 +155,13 @@ test("a crash at any step of a rewrite into a compressed archive loses nothing, 
   }
   expect(steps).toBeGreaterThan(30);
 });
+
+test("a purge leaves a member its entries on a short disk", () => {
+  const { node } = filled(ON, 200);
+  const { log } = node.replica;
+  log.holds.add(() => [{ holder: "follower", nodeId: "away", index: 2 }]);
+  node.disk.files.freeBytesLimit = 1.9 * ON.reserveBytes;
+  purge(pass(node));
+  pass(node);
+  expect([log.space.isShort, log.segments.compacted.index]).toEqual([true, 0]);
+});

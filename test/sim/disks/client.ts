@@ -37,12 +37,13 @@ export class Client {
   constructor(cluster: SimCluster, prng: Prng, { features }: DiskPlan) {
     this.#cluster = cluster;
     this.#prng = prng;
-    this.#weights = { a: pick(prng, [4, 12, 24]), b: 3, c: pick(prng, [1, 3]) };
+    this.#weights = { a: pick(prng, [2, 4, 12]), b: 3, c: pick(prng, [1, 3]), noise: 0 };
     if (features.compaction) this.#weights["table"] = 2;
+    const noises = features.tiering ? [0.3, 0.5, 1] : [0.05, 0.2, 0.2, 0.5, 1];
     for (const name of Object.keys(this.#weights)) {
       const count = features.partitions && name !== "table" ? 16 : 1;
       const partitions = Array.from({ length: count }, () => new Map());
-      const noise = pick(prng, features.tiering ? [0.2, 0.5, 1] : [0.05, 0.2, 0.2, 0.5, 1]);
+      const noise = name === "noise" ? 1 : pick(prng, noises);
       this.#topics.set(name, { id: cluster.topic(name, count), name, noise, partitions, bytes: 0 });
     }
     const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
@@ -57,14 +58,14 @@ export class Client {
   }
 
   /** Writes a record or a key. Returns whether it was acknowledged. */
-  write(): boolean {
+  write(name = pickByWeight(this.#prng, this.#weights)): boolean {
     const prng = this.#prng;
     const leader = this.#cluster.leader();
-    const topic = this.#topics.get(pickByWeight(prng, this.#weights));
+    const topic = this.#topics.get(name);
     const key = `k${prng.below(KEYS)}`;
     this.writes += 1;
     if (topic === undefined) return this.#put(leader, key);
-    const value = contentOf(this.writes, 0, 1000 + prng.below(7000), topic.noise);
+    const value = contentOf(this.writes, 0, 1000 + prng.below(13_000), topic.noise);
     const partition = prng.below(topic.partitions.length);
     const values = topic.partitions[partition];
     const waiter = leader.send(topic.id, value, { partition, key });
@@ -111,23 +112,27 @@ export class Client {
 
   /** Deletes the oldest records of all partitions. */
   deleteOldest(share: number): void {
-    for (const { name: topic, partitions } of this.#topics.values()) {
+    for (const known of this.#topics.values()) {
+      const { name: topic, partitions } = known;
       if (topic === "table") continue;
       for (const [partition, values] of partitions.entries()) {
         const gone = [...values.keys()].slice(0, Math.ceil(share * values.size));
+        if (gone.length === 0) continue;
         const beforeOffset = (gone.at(-1) ?? -1) + 1;
         this.#insist(({ broker }) => broker.deleteBefore({ topic, partition, beforeOffset }));
-        for (const offset of gone) values.delete(offset);
+        for (const offset of gone) {
+          known.bytes -= values.get(offset)?.length ?? 0;
+          values.delete(offset);
+        }
       }
     }
   }
 
-  /** Deletes topics until at least this share of the bytes is gone, both before and after compression. */
-  deleteTopics(share: number): void {
-    const plainBytes = (): number => this.#topics.values().reduce((sum, t) => sum + t.bytes, 0);
-    const [plainMax, noiseMax] = [(1 - share) * plainBytes(), (1 - share) * this.noiseBytes];
+  /** Deletes topics until `noiseBytes` has fallen by so much. */
+  deleteTopics(bytes: number): void {
+    const leftMax = Math.max(0, this.noiseBytes - bytes);
     for (const topic of this.#topics.values()) {
-      if (plainBytes() <= plainMax && this.noiseBytes <= noiseMax) return;
+      if (this.noiseBytes <= leftMax) return;
       this.#insist(({ broker }) => broker.deleteTopic(topic));
       this.#topics.delete(topic.name);
     }

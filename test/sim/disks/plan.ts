@@ -10,8 +10,8 @@ import { type Chances, drawFeatures, type Overrides } from "../features.ts";
 export const DISK_FEATURES = {
   ...COMPRESSION,
   off: 0.3,
-  peers: 0.5,
-  bucket: 0.5,
+  peers: 0.4,
+  bucket: 0.4,
   tiering: 0.4,
   keys: 0.6,
   compaction: 0.3,
@@ -40,16 +40,17 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
   if (features.bucket === 0) features.tiering = 0;
   const prng = seed.fork("plan");
   // The smallest reserve, an eighth of the disk, and the largest reserve.
-  const diskBytes = pick(prng, [9, 9, 12, 16, 16, 24]) * SEGMENT_BYTES;
+  const diskBytes = pick(prng, [9, 9, 9, 12, 12, 12, 18, 24]) * SEGMENT_BYTES;
   const localBytes = pick(prng, [1, diskBytes / 2, 100 * diskBytes]);
   return {
     features,
     voters: features.peers ? 3 : 1,
     freeBytesLimit: diskBytes,
-    catchUpBytes: pick(prng, [SEGMENT_BYTES, 2 ** 30]),
+    catchUpBytes: pick(prng, [SEGMENT_BYTES, 2 ** 30, 2 ** 30]),
     limits: {
       segmentBytes: SEGMENT_BYTES,
-      startSegmentBytes: 8 * KIB,
+      // A first segment without a record would be reclaimed, and no member could return by entries.
+      startSegmentBytes: 24 * KIB,
       reserveBytes: reserveFor(SEGMENT_BYTES * KIB, diskBytes * KIB) / KIB,
       slabBytes: 16 * KIB,
       tailBytes: 32 * KIB,
@@ -60,31 +61,34 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
       readPieceBytes: 16 * KIB,
       entryPieceBytes: 32 * KIB,
       reclaimBytesPerSecond: rateOf(LOG_TUNING.reclaimBytesPerSecond),
-      reclaimPieceBytes: 4 * KIB,
+      reclaimPieceBytes: 16 * KIB,
       reclaimAgainMs: 5 * SECOND_MS,
       compresses: features.zstd > 0,
       compressAgeMs: pick(prng, [0, 30 * SECOND_MS]),
       compressLookMs: SECOND_MS / 2,
       compressBytesPerSecond: rateOf(LOG_TUNING.compressBytesPerSecond),
       compressBlockBytes: 8 * KIB,
-      compressPieceBytes: 16 * KIB,
+      compressPieceBytes: 32 * KIB,
       keyMapBytes: 16 * KIB,
       keyLookMs: SECOND_MS / 4,
       keyPrepareMs: 60 * SECOND_MS,
     },
     nodeTuning: {
       replica: {
-        upkeepIntervalMs: 10,
+        upkeepIntervalMs: 20,
         roomIntervalMs: SECOND_MS,
         appendBytes: 8 * KIB,
         caughtUpEntriesMax: 5,
+        fullMs: 5 * SECOND_MS,
+        offerAgainMs: 6 * SECOND_MS,
+        filesAgainMs: 30 * SECOND_MS,
         filesLookMs: SECOND_MS / 2,
       },
     },
     settings: {
       intervalMs: 10 * SECOND_MS,
       // The erasure runs three times in a window.
-      keepMs: pick(prng, [3000, 9000]),
+      keepMs: pick(prng, [4500, 9000]),
       localBytes: features.tiering ? localBytes : 0,
     },
     tuning: {

@@ -1,3 +1,81 @@
+// Bugs in the accounting of disk space, which the simulator must find.
+
+import { Compressor } from "../../../src/log/compression/compressor.ts";
+import { IncomingFiles } from "../../../src/log/healing/incoming-files.ts";
+import { DiskBytes, diskBytesOf } from "../../../src/log/mod.ts";
+import { LiveShares } from "../../../src/log/reclaim/live-share.ts";
+import { DiskSpace } from "../../../src/log/upkeep/space.ts";
+import { FEATURE } from "../../../src/model/features.ts";
+import { replace, type Stall } from "../cluster/replace.ts";
+import { only } from "../features.ts";
 import type { Findable } from "../search.ts";
-export const DISK_PLANTED = {} as Record<string, Findable<never> & { plant(): () => void }>;
+import { DISK_FEATURES, type DiskFeature, SEGMENT_BYTES } from "./plan.ts";
+
+const { allows, room } = DiskSpace.prototype;
+const { verifyFile } = IncomingFiles.prototype;
+const { of } = LiveShares.prototype;
+
+export const DISK_PLANTED = {
+  // Entries do not wait for compression, which wants a free segment beside its result.
+  catching_up_starves_compression: {
+    violation: /does not become a voter on an equal disk, by entries/,
+    hint: 3,
+    features: only(DISK_FEATURES, ["zstd", "peers"]),
+    plant: () => [
+      replace(Compressor.prototype, { gain: () => DiskBytes.NONE }),
+      replace(DiskSpace.prototype, {
+        allows(needs, frees, taken) {
+          return (
+            this.has(needs.plus(new DiskBytes(SEGMENT_BYTES))) &&
+            allows.call(this, needs, frees, taken)
+          );
+        },
+      }),
+    ],
+  },
+  files_travel_plain: {
+    violation: /does not become a voter on an equal disk, by files/,
+    hint: 7,
+    features: only(DISK_FEATURES, ["zstd", "peers", "compaction"]),
+    plant: () => [
+      replace<{ storedTransfers: number }>(FEATURE, { storedTransfers: Infinity }),
+      replace(IncomingFiles.prototype, {
+        verifyFile(file, done) {
+          verifyFile.call(this, file, done, false);
+        },
+      }),
+    ],
+  },
+  // A compressed file is rewritten only if its live plain bytes are at most half of its size on the disk.
+  live_bytes_compared_with_disk: {
+    violation: /stays full after the deletion/,
+    hint: 1,
+    features: only(DISK_FEATURES, ["zstd"]),
+    plant: () => [
+      replace(LiveShares.prototype, {
+        of(file) {
+          const share = of.call(this, file);
+          const isKept = file.isCompressed && 2 * share.keptBytes > diskBytesOf(file).count;
+          return isKept ? { ...share, keptBytes: file.position } : share;
+        },
+      }),
+    ],
+  },
+  rewrites_without_budget: {
+    violation: /is full by background work/,
+    hint: 7,
+    features: only(DISK_FEATURES, ["bucket", "keys"]),
+    plant: () => [
+      replace(DiskSpace.prototype, {
+        allows(needs) {
+          return this.has(needs);
+        },
+        room(frees) {
+          return { ...room.call(this, frees), take: () => undefined, use: () => undefined };
+        },
+      }),
+    ],
+  },
+} satisfies Record<string, Findable<DiskFeature> & Stall>;
+
 export type DiskBug = keyof typeof DISK_PLANTED;

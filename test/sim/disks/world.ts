@@ -22,9 +22,9 @@ import {
 import { DISK_PLANTED, type DiskBug } from "./planted.ts";
 
 /** The time within which a member must return, or a deletion must free the disks. */
-const PATIENCE_MS = 400 * SECOND_MS;
+const PATIENCE_MS = 200 * SECOND_MS;
 /** Nodes are at rest when their free space has not changed for this long. */
-const REST_MS = 6 * SECOND_MS;
+const REST_MS = 3 * SECOND_MS;
 /** What background work may add for good: the headers and indexes of the segments that it seals, and a larger base. */
 const GROWTH_BYTES = SEGMENT_BYTES / 4;
 const WRITES_MAX = 10_000;
@@ -110,9 +110,9 @@ class Disks {
     this.#await(() => node.hasReplica && node.replica.isReady, `${node.id} does not get ready`);
   }
 
-  #await(isMet: () => boolean, complaint: string): void {
+  #await(isMet: () => boolean, complaint: string | (() => string)): void {
     for (const endMs = this.#cluster.nowMs + PATIENCE_MS; !isMet(); this.#cluster.pass(SECOND_MS))
-      claim(this.#cluster.nowMs < endMs, complaint);
+      claim(this.#cluster.nowMs < endMs, typeof complaint === "string" ? complaint : complaint());
   }
 
   #rest(): void {
@@ -144,7 +144,7 @@ class Disks {
       claim(countOf(node, "disk_full") === before[i], `The disk of ${node.id} is full ${cause}`);
   }
 
-  /** Writes more than a disk holds, at what stands for 4 MiB per second. */
+  /** Writes more than a disk holds, at what stands for 7 MiB per second. */
   #overflow(): void {
     while (this.client.noiseBytes < this.#plan.freeBytesLimit)
       this.#neverFull(this.#cluster.nodes, "beside a healthy bucket", () => this.#write(SECOND_MS));
@@ -160,7 +160,7 @@ class Disks {
     this.note("wipe", node.id);
     node.wipe();
     node.start();
-    let writes = 8;
+    let writes = 5;
     const isVoter = (): boolean => {
       if (writes-- > 0) this.client.write();
       if (!node.hasReplica || !node.replica.isReady || node.replica.raft.isFenced) return false;
@@ -170,9 +170,10 @@ class Disks {
       );
       return member?.isReturning === false && voters.includes(node.id);
     };
-    this.#await(isVoter, `${node.id} does not become a voter on an equal disk`);
-    const copies = countOf(node, "receiving_files") - before;
-    this.note("voter", copies === 0 ? "by entries" : `by files, in ${copies} copies`);
+    const way = (): string =>
+      countOf(node, "receiving_files") > before ? "by files" : "by entries";
+    this.#await(isVoter, () => `${node.id} does not become a voter on an equal disk, ${way()}`);
+    this.note("voter", way());
     cluster.settle();
     this.client.verify(node);
   }
@@ -187,7 +188,8 @@ class Disks {
   #idle(): void {
     const cluster = this.#cluster;
     const { features, settings } = this.#plan;
-    this.client.write();
+    // The more the active segment holds, the more it costs to seal it.
+    for (let left = this.#prng.below(5); left >= 0; left--) this.client.write();
     cluster.pass(2 * SECOND_MS);
     const judged = cluster.live().filter((node) => !isFull(node) && roomOf(node) >= GROWTH_BYTES);
     this.note("idle", `${judged.length} judged`);
@@ -201,17 +203,23 @@ class Disks {
   #fillAndFree(): void {
     const cluster = this.#cluster;
     this.#fill(0);
+    // A leader with room goes on beside a full follower.
+    for (let refusals = 0; refusals < 5; ) if (!this.#write(SECOND_MS)) refusals += 1;
+    const before = this.client.noiseBytes;
     const isByTopic = this.#prng.chance(0.7);
     this.note("delete", isByTopic ? "topics" : "the oldest records");
-    if (isByTopic) this.client.deleteTopics(0.6);
-    else this.client.deleteOldest(0.6);
+    // A node can be a whole segment below its reserve, because it takes its room by segments.
+    if (isByTopic) this.client.deleteTopics(1.5 * SEGMENT_BYTES);
+    else this.client.deleteOldest(0.5);
     if (this.#plan.features.kills) this.#kill();
-    const isFree = (): boolean =>
-      cluster.nodes.every(
-        (node) =>
-          node.hasReplica && !isFull(node) && freeOf(node) >= this.#plan.limits.reserveBytes,
-      );
-    this.#await(() => isFree() && this.client.write(), "A disk stays full after the deletion");
+    const complaint = "A disk stays full after the deletion";
+    const { reserveBytes } = this.#plan.limits;
+    const isFree = (node: SimMember): boolean =>
+      node.hasReplica && !isFull(node) && freeOf(node) >= reserveBytes;
+    this.#await(() => cluster.nodes.every(isFree), complaint);
+    // Freeing one file would end the refusals for a moment. Half of what was deleted must fit again.
+    const wanted = (before + this.client.noiseBytes) / 2;
+    this.#await(() => this.client.write("noise") && this.client.noiseBytes >= wanted, complaint);
   }
 }
 
@@ -223,7 +231,7 @@ export function runDiskSeed(
   const { bug, keepTrace = false } = options;
   const plan = drawDiskPlan(new Prng(seed), options.features);
   const trace = new Trace(keepTrace);
-  const remove = bug && DISK_PLANTED[bug].plant();
+  const removers = bug ? DISK_PLANTED[bug].plant() : [];
   let disks: Disks | undefined;
   let failure: unknown;
   try {
@@ -234,7 +242,7 @@ export function runDiskSeed(
     disks?.describe();
     trace.event("failed", String(error));
   }
-  remove?.();
+  for (const remove of removers) remove();
   const { hash, step: steps, startNumber: starts, lines } = trace;
   const writes = disks?.client.writes ?? 0;
   return { seed, failure, hash, steps, starts, lines, writes, features: namesOf(plan.features) };

@@ -1,0 +1,25 @@
+// Runs the simulator of small disks: a few seeds, and seeds with a planted bug, which must be found.
+
+import { expect, test } from "bun:test";
+import { DISK_PLANTED, type DiskBug } from "./disks/planted.ts";
+import { runDiskSeed } from "./disks/world.ts";
+import { findBug } from "./search.ts";
+
+/** Together they have every feature. */
+const SEEDS = [106, 154, 160];
+
+test.each(SEEDS)(
+  "pass: bun run sim --disks --seed %d",
+  (seed) => {
+    expect(runDiskSeed(seed).failure).toBeUndefined();
+  },
+  120_000,
+);
+
+test.each(Object.keys(DISK_PLANTED) as DiskBug[])(
+  "the planted bug %s is found by its violation",
+  (bug) => {
+    expect(findBug(bug, DISK_PLANTED[bug], runDiskSeed).failure).toBeDefined();
+  },
+  300_000,
+);

@@ -243,6 +243,8 @@ test("a failed repair leaves no files behind, and is not retried immediately", (
   node.disk.corruptSyncedSector(segmentOf(node), 20_000);
   // Leave enough free disk space for the manifest, but not for a segment.
   node.disk.files.freeBytesLimit = 1 << 15;
+  // As under a quota, the node cannot see that in advance.
+  node.disk.files.freeBytes = () => 2 ** 26;
   expect(isServed(node, topic)).toBe(false);
   cluster.pass(60_000);
   const failed = node.said.filter(({ event }) => event === "repair_failed").length;

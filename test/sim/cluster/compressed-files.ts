@@ -44,13 +44,15 @@ export class CompressedFiles {
   }
 
   /** Watches the jobs of a node that has opened its log. */
-  watch(node: ClusterNode, { disk, state }: Replica): void {
+  watch(node: ClusterNode, { disk }: Replica): void {
     const run = disk.run.bind(disk);
     disk.run = (job, token) => {
       run(job, token);
       if (job.kind === "finish_blocks") {
         this.counts.compressed += 1;
-        claim(state.featureLevel >= FEATURE.compressedFiles, `${node.id} compresses too early`);
+        // A node that catches up goes by the level of its cluster.
+        const { featureLevel } = this.#world.ledger;
+        claim(featureLevel >= FEATURE.compressedFiles, `${node.id} compresses too early`);
         const isRefused = node.hasRot || readMeta(disk.files)?.format === COMPRESSED_FORMAT;
         claim(isRefused || node.isLossy, `An old version would open the files of ${node.id}`);
       }

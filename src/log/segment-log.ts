@@ -143,7 +143,8 @@ export class SegmentLog {
     this.keys.seal = () => {
       const { active } = this.segments;
       // Its unused end pays for the rest of the next segment.
-      if (!this.space.allows(new DiskBytes(sealedBytes(active.position)), DiskBytes.NONE))
+      const unusedBytes = Math.max(0, active.fileBytes - sealedBytes(active.position));
+      if (!this.space.allows(new DiskBytes(limits.segmentBytes - unusedBytes), DiskBytes.NONE))
         return false;
       [this.#isSealed, this.#awaited] = [true, active];
       return true;

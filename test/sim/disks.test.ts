@@ -6,7 +6,7 @@ import { runDiskSeed } from "./disks/world.ts";
 import { findBug } from "./search.ts";
 
 /** Together they have every feature. */
-const SEEDS = [106, 154, 160];
+const SEEDS = [154, 160, 266];
 
 test.each(SEEDS)(
   "pass: bun run sim --disks --seed %d",

@@ -190,7 +190,7 @@ class Disks {
     const { features, settings } = this.#plan;
     // The more the active segment holds, the more it costs to seal it.
     for (let left = this.#prng.below(5); left >= 0; left--) this.client.write();
-    cluster.pass(2 * SECOND_MS);
+    cluster.settle();
     const judged = cluster.live().filter((node) => !isFull(node) && roomOf(node) >= GROWTH_BYTES);
     this.note("idle", `${judged.length} judged`);
     this.#neverFull(judged, "by background work", () => {

@@ -26,6 +26,8 @@ export class Gate {
   isStopping = false;
   /** Whether this node is the leader, and has applied the first entry of its term. */
   isEstablished = false;
+  /** Full voters without which there is no majority. More records would use up their reserve, and then no deletion could commit. */
+  fullVoters: readonly string[] = [];
   readonly #consensus: Consensus;
   readonly #unapplied: UnappliedEntries;
   readonly #addresses: readonly PeerAddress[];
@@ -86,9 +88,11 @@ export class Gate {
   /** The error with which new records are refused while the disk is full; undefined while the disk has space. */
   get diskRefusal(): Refusal | undefined {
     const { log } = this.#consensus;
-    if (!log.isFull) return undefined;
+    if (!log.isFull && this.fullVoters.length === 0) return undefined;
     const { freeBytes: free_bytes, reserveBytes: reserve_bytes } = log.counts;
-    const message = `Disk is full: ${free_bytes} bytes are free, and the node keeps ${reserve_bytes} in reserve. It serves reads only`;
+    const message = !log.isFull
+      ? `Disk is full on ${this.fullVoters.join(" and ")}, so no majority can store records. The cluster serves reads only`
+      : `Disk is full: ${free_bytes} bytes are free, and the node keeps ${reserve_bytes} in reserve. It serves reads only`;
     return refuse("disk_full", message, { free_bytes, reserve_bytes });
   }
 

@@ -477,7 +477,6 @@ export class Replica {
       this.log.askRoom();
       this.log.reader.buffers.shrink();
       this.disk.shrink();
-      this.transfers.reportDiskFull();
       this.settings.tellOutlook();
     }
     this.gate.logRoom();

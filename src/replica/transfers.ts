@@ -36,14 +36,24 @@ export class Transfers {
     this.#fullMs.set(nodeId, this.#consensus.clock.monotonicMs());
   }
 
-  #isFull(nodeId: string): boolean {
-    const { clock, tuning } = this.#consensus;
+  #isFull(nodeId: string, withinMs = this.#consensus.tuning.fullMs): boolean {
+    const { clock } = this.#consensus;
     const saidMs = this.#fullMs.get(nodeId);
-    return saidMs !== undefined && clock.monotonicMs() - saidMs < tuning.fullMs;
+    return saidMs !== undefined && clock.monotonicMs() - saidMs < withinMs;
   }
 
-  /** Tells the leader that this node's disk is full, so that the leader does not transfer leadership here. */
-  reportDiskFull(): void {
+  /** The full voters, if no majority can store records without them. */
+  #fullQuorum(): readonly string[] {
+    const { membership, raft, transport, tuning } = this.#consensus;
+    const others = membership.voters.filter((nodeId) => nodeId !== raft.nodeId);
+    // Refusing records costs more than keeping the lead, so a report counts for less time.
+    const full = others.filter((nodeId) => this.#isFull(nodeId, tuning.fullMs / 4));
+    const able = others.filter((id) => !full.includes(id) && transport.link(id).isConnected);
+    return 1 + able.length > membership.voters.length / 2 ? [] : full;
+  }
+
+  /** Tells the leader that this node's disk is full, so that it neither transfers leadership here nor counts on this node. */
+  #reportDiskFull(): void {
     const { log, raft } = this.#consensus;
     const { leaderId } = raft;
     if (!log.isFull || leaderId === undefined || leaderId === raft.nodeId) return;
@@ -99,6 +109,8 @@ export class Transfers {
 
   /** Hands over leadership when the disk of this leader is full or does not respond, or when this node stops. */
   tick(now: number): void {
+    this.#reportDiskFull();
+    this.#gate.fullVoters = this.#fullMs.size === 0 ? [] : this.#fullQuorum();
     if (this.#gate.isEstablished && this.#consensus.raft.transferee === undefined)
       this.#offerWhenStuck(now);
     this.#handOverAtEnd();

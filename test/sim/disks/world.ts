@@ -32,6 +32,11 @@ const WRITES_MAX = 10_000;
 const freeOf = (node: SimMember): number => node.disk.files.freeBytes();
 const roomOf = ({ replica: { log } }: SimMember): number =>
   log.space.usable.minus(log.space.reserve).count;
+/** The few entries of an election or a checkpoint can end an active segment that clients have nearly filled. */
+function growthOf({ replica }: SimMember): number {
+  const { fileBytes, position } = replica.log.segments.active;
+  return GROWTH_BYTES + (fileBytes - position < 2048 ? SEGMENT_BYTES : 0);
+}
 const isFull = (node: SimMember): boolean => node.replica.gate.diskRefusal !== undefined;
 const countOf = (node: SimMember, wanted: string): number =>
   node.said.filter(({ event }) => event === wanted).length;
@@ -191,7 +196,7 @@ class Disks {
     // The more the active segment holds, the more it costs to seal it.
     for (let left = this.#prng.below(5); left >= 0; left--) this.client.write();
     cluster.settle();
-    const judged = cluster.live().filter((node) => !isFull(node) && roomOf(node) >= GROWTH_BYTES);
+    const judged = cluster.live().filter((node) => !isFull(node) && roomOf(node) >= growthOf(node));
     this.note("idle", `${judged.length} judged`);
     this.#neverFull(judged, "by background work", () => {
       for (const { broker } of judged) if (this.#prng.chance(0.5)) broker.compact();

@@ -58,3 +58,22 @@ test("a former leader lets go of the files that it has offered", () => {
   cluster.pass(4000);
   expect(isHolding()).toBe(false);
 });
+
+test("a leader with room refuses records while no majority has any, so that a deletion can still commit", () => {
+  const cluster = SimCluster.ready();
+  const [leader, [one, other]] = [cluster.leader(), cluster.followers()];
+  const refusal = () => {
+    cluster.pass(3000);
+    return leader.replica.gate.diskRefusal;
+  };
+  one.disk.files.freeBytesLimit = FULL_BYTES;
+  expect(refusal()).toBeUndefined();
+  other.disk.files.freeBytesLimit = FULL_BYTES;
+  expect(refusal()).toMatchObject({
+    code: "disk_full",
+    message: expect.stringContaining(other.id),
+  });
+  expect(leader.replica.gate.refusal).toBeUndefined();
+  one.disk.files.freeBytesLimit = 2 ** 26;
+  expect(refusal()).toBeUndefined();
+});

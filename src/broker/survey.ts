@@ -200,7 +200,7 @@ export class Survey {
   /** The condition of this node. */
   get own() {
     const { log, healing, raft, isLeading, writes } = this.broker.replica;
-    const { freeBytes, reserveBytes } = log.counts;
+    const { freeBytes, reserveBytes, reclaimableBytes } = log.counts;
     return {
       nodeId: raft.nodeId,
       isLeading,
@@ -209,6 +209,7 @@ export class Survey {
       /** Undefined until the node has asked its disk. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
       reserveBytes,
+      reclaimableBytes,
       lackingBytes: healing.shortage.lacking.count,
       damagedFiles: healing.repairs.size,
       hasTooManyKeys: this.broker.keyBudget.isOver,

@@ -78,6 +78,8 @@ export interface NodeFacts extends Resources {
   readonly node: string;
   readonly wallMs: number;
   readonly reserveBytes: number;
+  /** The disk space that reclaiming is about to free. */
+  readonly reclaimableBytes?: number;
   /** The disk space for which a re-sync or a repair waits. */
   readonly lackingBytes?: number;
   readonly damagedFiles: number;
@@ -93,7 +95,9 @@ const FREE_SHARE_MIN = 0.05;
 /** The problems that a node has by itself. Its report takes them to the other nodes. */
 export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
   const { node, diskFreeBytes = Infinity, reserveBytes, memoryBytes, memoryBytesMax } = facts;
-  const free = `${size(diskFreeBytes)} free`;
+  const { reclaimableBytes = 0 } = facts;
+  const coming = reclaimableBytes < 2 ** 20 ? "" : `, and ${size(reclaimableBytes)} to reclaim`;
+  const free = `${size(diskFreeBytes)} free${coming}`;
   if ((facts.lackingBytes ?? 0) > 0) {
     const lacking = size(Math.ceil((facts.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
     const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}.`;

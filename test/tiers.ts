@@ -10,6 +10,7 @@ const SLOW = [
   "test/contract/{samples,samples-with-setup,queue-workers,service-manager}.test.ts",
   "test/contract/{first-start,generated-client,kubernetes,threads}.test.ts",
   "test/property/fuzz/*",
+  "test/sim/cluster-{bugs,seeds}.test.ts",
   "test/property/streams/duckdb.test.ts",
   "test/unit/build/install.test.ts",
 ];

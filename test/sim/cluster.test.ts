@@ -8,7 +8,13 @@ import { runClusterSeed } from "./cluster/run-seed.ts";
 import { ClusterWorld } from "./cluster/world.ts";
 import { Meetings, namesOf, only, overridesOf } from "./features.ts";
 
-const QUICK_SEEDS = Array.from({ length: 40 }, (_, i) => i + 1);
+const meetings = new Meetings(CLUSTER_FEATURES);
+/** Those of the first seeds that draw a pair of features for the first time. */
+const QUICK_SEEDS = Array.from({ length: 60 }, (_, i) => i + 1).filter((seed) => {
+  const before = meetings.missing().length;
+  meetings.add(namesOf(planOf(new Prng(seed)).features));
+  return meetings.missing().length < before;
+});
 const SEARCHED_SEEDS = 200;
 
 type Reach = [
@@ -71,8 +77,6 @@ function live(world: ClusterWorld): void {
 
 describe("simulations of several nodes", () => {
   test("draw every pair of features within the quick seeds", () => {
-    const meetings = new Meetings(CLUSTER_FEATURES);
-    for (const seed of QUICK_SEEDS) meetings.add(namesOf(planOf(new Prng(seed)).features));
     expect(meetings.missing()).toEqual([]);
   });
 

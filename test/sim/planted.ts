@@ -27,9 +27,9 @@ export const PLANTED = {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
     hint: 53,
   },
-  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 1 },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 70 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
-  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 25 },
+  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 85 },
   archive_forgets_records: {
     violation: /found nothing before \d+|Reading \S+ ends at \d+ of/,
     hint: 10,

@@ -143,7 +143,7 @@ function plantRepeatedCredit(): (() => void)[] {
 }
 
 function plantStalePoint(): (() => void)[] {
-  const { change, save } = ManifestOwner.prototype;
+  const { note, save } = ManifestOwner.prototype;
   const durable = new WeakMap<ManifestOwner, Manifest>();
   return [
     replace(ManifestOwner.prototype, {
@@ -154,9 +154,9 @@ function plantStalePoint(): (() => void)[] {
           then();
         });
       },
-      change(edit, then) {
+      note(edit) {
         const { compacted } = durable.get(this) ?? this.current;
-        change.call(this, (newest) => edit({ ...newest, compacted }), then);
+        note.call(this, (newest) => edit({ ...newest, compacted }));
       },
     }),
   ];

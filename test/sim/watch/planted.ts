@@ -24,7 +24,7 @@ export const PLANTS = {
   },
   chain_unchecked: {
     violation: /but the lag of \d+ ms promises \d+: \[/,
-    hint: 3,
+    hint: 21,
     plant: () => replace(Audit.prototype, { checkChain: () => new Promise(() => {}) }),
   },
   packs_unchecked: {

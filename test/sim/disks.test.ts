@@ -23,3 +23,8 @@ test.each(Object.keys(DISK_PLANTED) as DiskBug[])(
   },
   300_000,
 );
+
+test.each([
+  [808, "a leader with room filled the reserves of its followers"],
+  [10_612, "replaced records filled a disk while their topic waited for its dirty ratio"],
+])("seed %d passes: %s", (seed) => expect(runDiskSeed(seed).failure).toBeUndefined());

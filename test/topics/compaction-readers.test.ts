@@ -211,7 +211,9 @@ test("a node serves a compacted topic to every reader, and its backup has the sa
 });
 
 test("a follower serves a compacted topic, also after a repair of its archives and after a wipe", async () => {
-  await using cluster = await startCluster({ env: SMALL_SEGMENTS });
+  await using cluster = await startCluster({
+    env: { ...SMALL_SEGMENTS, RF_COMPRESS_FILES: "off" },
+  });
   await fill((await cluster.leader()).url);
   await cluster.same();
   await Promise.all(cluster.nodes.map(({ url }) => compacted(url)));

@@ -159,7 +159,9 @@ function damage(dataDir: string, text: string): void {
 }
 
 test("a repair does not bring a deleted key back to a member that returns on an old copy of its directory", async () => {
-  await using cluster = await startCluster({ env: SMALL_SEGMENTS });
+  await using cluster = await startCluster({
+    env: { ...SMALL_SEGMENTS, RF_COMPRESS_FILES: "off" },
+  });
   const urlOfLeader = async () => (await cluster.leader()).url;
   await create(await urlOfLeader(), { "cleanup.policy": "delete" });
   await makeTopic(cluster, "other");

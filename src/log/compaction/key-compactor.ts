@@ -6,9 +6,11 @@ import { recordSize } from "../../model/record.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import { deadShareMin } from "../reclaim/live-share.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
+import type { DiskSpace } from "../upkeep/space.ts";
 import { KeyMap } from "./key-map.ts";
 import { KeyPass, type KeySteps, type PassPartition } from "./key-pass.ts";
 import { KeySchedule, type KeyTiming, type KeyWork } from "./key-schedule.ts";
@@ -48,6 +50,7 @@ interface KeyCompactorOptions {
   readonly tuning: LogTuning;
   readonly manifest: ManifestOwner;
   readonly holds: LogHolds;
+  readonly space: DiskSpace;
   readonly segmentBytes: number;
   readonly randomSalt: () => number;
 }
@@ -134,7 +137,7 @@ export class KeyCompactor {
     this.#lookMs = nowMs + this.#options.tuning.keyLookMs;
     const rules = this.rules();
     if (rules === undefined) return undefined;
-    const { holds, manifest } = this.#options;
+    const { holds, manifest, space } = this.#options;
     if (this.#held !== undefined && holds.releasedIndex() >= this.#held.index) {
       this.#isRequested ||= this.#held.isRequested;
       this.#held = undefined;
@@ -147,7 +150,12 @@ export class KeyCompactor {
     if (timed.length > 0 && this.#held === undefined) return this.#thoroughPass(timed, floorOf);
     if (rules.size === 0) return undefined;
     const lastIndex = this.#sealedIndex(holds.spareIndex());
-    const isDirty = this.#schedule.isDirty(rules, lastIndex, manifest.current.base?.bytes ?? 0);
+    const isDirty = this.#schedule.isDirty(
+      rules,
+      lastIndex,
+      manifest.current.base?.bytes ?? 0,
+      space.isShort,
+    );
     return isDirty ? this.#wholePass([...rules.keys()], floorOf, lastIndex) : undefined;
   }
 
@@ -265,6 +273,10 @@ export class KeyCompactor {
       spillPieceBytes: tuning.reclaimPieceBytes,
       spare: () => this.#spare,
       rounds: this.#rounds,
+      shareMin: (file) =>
+        isReleased(file, holds.releasedIndex(true))
+          ? deadShareMin(this.#options.space, tuning)
+          : 0.5,
     });
     yield* pass.steps();
     this.probe.passes += 1;

@@ -81,6 +81,8 @@ export interface PassOptions {
   readonly spare: () => DiskBytes;
   /** How often the last pass has sifted its files. */
   readonly rounds: number;
+  /** The share of a file that its rewrite must free. */
+  readonly shareMin: (file: LiveSegment) => number;
 }
 
 /** One pass. Its findings are in `options.partitions`. */
@@ -266,7 +268,7 @@ export class KeyPass {
 
   /** Finds out what remains of a file, and has it rewritten if that frees enough or a record must go. */
   *#sift(file: LiveSegment): KeySteps {
-    const { floorOf, mayRewrite, partitions, pieceBytes, rounds } = this.#options;
+    const { floorOf, mayRewrite, partitions, pieceBytes, rounds, shareMin } = this.#options;
     if (!mayRewrite(file)) {
       this.#skip(file);
       return;
@@ -296,7 +298,7 @@ export class KeyPass {
     // Each round sees only its share of the replaced records.
     const freed =
       file.fileBytes - Math.max(SEGMENT_DATA_START, others.keptBytes) - planBytes([own]);
-    const isWorthIt = 2 * Math.max(rounds, this.rounds) * freed >= file.fileBytes;
+    const isWorthIt = Math.max(rounds, this.rounds) * freed >= shareMin(file) * file.fileBytes;
     if (!isForced && !isWorthIt) return;
     const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
     this.copiedBytes += others.keptBytes;

@@ -102,8 +102,13 @@ export class KeySchedule {
     return newBytes * this.#tuning.keyWorkPerNewByte;
   }
 
-  /** Whether enough was written up to the log index `index` to pay for a pass over all partitions. */
-  isDirty(rules: ReadonlyMap<number, KeyTiming>, index: number, baseBytes: number): boolean {
+  /** Whether enough was written up to the log index `index` to pay for a pass over all partitions. A short disk does not wait for their dirty ratio. */
+  isDirty(
+    rules: ReadonlyMap<number, KeyTiming>,
+    index: number,
+    baseBytes: number,
+    isShort: boolean,
+  ): boolean {
     const whole = this.#whole;
     if (this.#waiting.size === 0 || index <= whole.index) return false;
     let dirty = 0;
@@ -119,7 +124,7 @@ export class KeySchedule {
       }
     }
     const cost = Math.max(whole.scannedBytes / this.#tuning.keyWorkPerNewByte, baseBytes);
-    return dirty > 0 && dirty >= Math.max(wanted, cost);
+    return dirty > 0 && dirty >= Math.max(isShort ? 0 : wanted, cost);
   }
 
   /** Notes the end of any pass. The next timed one waits for a multiple of the time that it has worked. */

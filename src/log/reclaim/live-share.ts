@@ -6,6 +6,8 @@ import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
 import type { PartitionRange } from "../format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import type { LogTuning } from "../tuning.ts";
+import type { DiskSpace } from "../upkeep/space.ts";
 
 /** The start offset (floor) of each partition, as applied from the log: records below it are deleted. */
 export interface Floors {
@@ -28,6 +30,12 @@ export function shareOf(segment: LiveSegment, floorOf: Floors["floorOf"]): LiveS
   const sum = newSum();
   for (const range of segment.index.ranges()) addRange(sum, segment, range, floorOf);
   return shareFrom(sum);
+}
+
+/** The dead share from which a file is rewritten. The shorter the disk, the less a rewrite must free. */
+export function deadShareMin({ isFull, isShort }: DiskSpace, tuning: LogTuning): number {
+  if (isFull) return tuning.fullDeadShareMin;
+  return isShort ? tuning.shortDeadShareMin : 0.5;
 }
 
 interface Sum {

@@ -13,7 +13,7 @@ import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
 import { sourceOf } from "./archive-jobs.ts";
-import { type Floors, LiveShares, shareOf } from "./live-share.ts";
+import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
 import type { LogParts, Rewriter } from "./rewriter.ts";
 
@@ -85,15 +85,9 @@ export class Reclaimer {
     return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
   }
 
-  /** The shorter the disk, the less a rewrite must free. */
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    const shareMin = space.isFull
-      ? tuning.fullDeadShareMin
-      : space.isShort
-        ? tuning.shortDeadShareMin
-        : 0.5;
-    return 1 - keptBytes / file.position >= shareMin;
+    return 1 - keptBytes / file.position >= deadShareMin(space, tuning);
   }
 
   #gainOf(file: LiveSegment): DiskBytes {

@@ -81,6 +81,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
         caughtUpEntriesMax: 5,
         fullMs: 5 * SECOND_MS,
         offerAgainMs: 6 * SECOND_MS,
+        filesGiveUpMs: 60 * SECOND_MS,
         filesAgainMs: 30 * SECOND_MS,
         filesLookMs: SECOND_MS / 2,
       },

@@ -17,6 +17,7 @@ export class BackupSource {
   head: BackupHead;
   readonly #disk: Disk;
   readonly #parts: readonly OwnPart[];
+  /** The files that are not sent yet. */
   readonly #files: DiskFile[] = [];
   readonly #writer = new BackupWriter();
   readonly #memory: Uint8Array;
@@ -61,7 +62,7 @@ export class BackupSource {
       return Promise.resolve(this.#writer.head(this.head));
     }
     const offered = this.#parts[this.#part];
-    const file = this.#files[this.#part];
+    const [file] = this.#files;
     if (offered === undefined || file === undefined) {
       this.isFinished = true;
       return Promise.resolve(this.#writer.end());
@@ -76,6 +77,8 @@ export class BackupSource {
           throw new FileError("io", `Cannot read ${offered.name}: it ends at ${position + count}`);
         this.#position += count;
         if (this.#position === offered.bytes) {
+          // An open file keeps its space after the log has removed it.
+          this.#files.shift()?.close();
           this.#part += 1;
           this.#position = 0;
         }

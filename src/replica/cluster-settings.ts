@@ -51,7 +51,7 @@ export class ClusterSettings {
   get clusterLevel(): number {
     const { membership, raft, self } = this.#consensus;
     const known = Math.max(this.#state.featureLevel, Math.min(this.toldLevel, self.featureLevel));
-    if (known >= FEATURE.compressedFiles || self.featureLevel < FEATURE.storedTransfers)
+    if (known >= FEATURE.compressedFiles || self.featureLevel < FEATURE.compressedFiles)
       return known;
     if (this.levelOf(raft.leaderId ?? self.nodeId) !== FEATURE.compressedFiles) return known;
     // A leader of 0.4.0 does not tell, but it raises the level as soon as all members know it.

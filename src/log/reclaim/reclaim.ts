@@ -87,7 +87,10 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    return 1 - keptBytes / file.position >= deadShareMin(space, tuning);
+    const deadBytes = file.position - keptBytes;
+    // The dead records may be the ones that did not shrink. A full disk tries that too.
+    const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
+    return Math.max(deadBytes / file.position, shareAtMost) >= deadShareMin(space, tuning);
   }
 
   #gainOf(file: LiveSegment): DiskBytes {

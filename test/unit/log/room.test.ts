@@ -165,3 +165,15 @@ test("a purge leaves a member its entries on a short disk", () => {
   pass(node);
   expect([log.space.isShort, log.segments.compacted.index]).toEqual([true, 0]);
 });
+
+test("a full disk frees the few deleted records that did not shrink, among many that did", () => {
+  const { node, topicId } = filled(ON, 0);
+  const noise = node.topic("noise");
+  for (let i = 0; i < 6; i++) {
+    node.produce(topicId, "x".repeat(120_000));
+    node.produce(noise, event(i).slice(0, 400));
+  }
+  node.good(pass(node).broker.deleteTopic({ name: "noise", id: noise }));
+  node.disk.files.freeBytesLimit = pass(node).replica.log.counts.reserveBytes - 10_000;
+  expect(pass(node).replica.log.counts.reclaimedBytes).toBeGreaterThan(300);
+});

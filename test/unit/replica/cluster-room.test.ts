@@ -184,3 +184,12 @@ test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a lo
   expectWhole();
   expect(late.hasSaid("data_quarantined")).toBe(false);
 });
+
+test("a member of a cluster that is held at level 4 compresses the files that it gets", () => {
+  const { late, leaveBehind, expectWhole } = filled({ featureLevels: { n1: 4, n2: 4, n3: 4 } });
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 800 * KIB;
+  late.start();
+  expectWhole();
+});

@@ -175,5 +175,5 @@ test("a full disk frees the few deleted records that did not shrink, among many 
   }
   node.good(pass(node).broker.deleteTopic({ name: "noise", id: noise }));
   node.disk.files.freeBytesLimit = pass(node).replica.log.counts.reserveBytes - 10_000;
-  expect(pass(node).replica.log.counts.reclaimedBytes).toBeGreaterThan(300);
+  expect(pass(node).replica.log.counts.archives).toBe(5);
 });

@@ -247,13 +247,16 @@ test("no rows remain of a deleted group, a forgotten one, or the members of a de
 
 test("members go on while the disk has no space at all, and are stored afterwards", () => {
   const { node, topicId } = single();
-  Object.defineProperty(node.broker.replica.log, "isOut", { value: true, configurable: true });
+  Object.defineProperty(node.broker.replica.log.space, "isOut", {
+    value: true,
+    configurable: true,
+  });
   const member = form(node, node.broker, "a");
   const page = ask(node.broker, topicId, "w");
   node.good(page.confirmed);
   expect(rowBytes(node)).toBe(0);
 
-  Reflect.deleteProperty(node.broker.replica.log, "isOut");
+  Reflect.deleteProperty(node.broker.replica.log.space, "isOut");
   pass(node, 100);
   const { broker } = node.crashed();
   expect(broker.kafkaGroups.heartbeat(member)).toBeUndefined();

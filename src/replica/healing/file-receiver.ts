@@ -73,6 +73,7 @@ export class FileReceiver {
   #receiving: Receiving | undefined;
   /** The files of the newest transfer, also after it has failed. */
   #incoming: IncomingFiles | undefined;
+  #hasRefused = false;
 
   constructor(options: ReceiveOptions) {
     this.#options = options;
@@ -227,7 +228,10 @@ export class FileReceiver {
   /** Ends a transfer for lack of room. The leader sends entries if it has them, and otherwise repeats its offer. */
   #refuse({ from, index }: Receiving, { incoming }: Fetching, lacking: DiskBytes): void {
     incoming.discard(true);
-    this.#options.shortage.refused(incoming.offer, lacking);
+    // The first offer can arrive before this node has met all members, and so knows that it may compress.
+    const isSure = incoming.offer.stored !== undefined || this.#compresses(incoming);
+    if (isSure || this.#hasRefused) this.#options.shortage.refused(incoming.offer, lacking);
+    this.#hasRefused = true;
     this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false });
     this.#receiving = undefined;
   }

@@ -193,3 +193,18 @@ test("a member of a cluster that is held at level 4 compresses the files that it
   late.start();
   expectWhole();
 });
+
+test("a member that meets its leader before the others raises no alarm about a copy that fits", () => {
+  const featureLevels = { n1: 4, n2: 4, n3: 4 };
+  const { cluster, late, other, leaveBehind, expectWhole } = filled({ featureLevels });
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 800 * KIB;
+  cluster.network.block(other.id, late.id);
+  late.start();
+  cluster.until(() => late.hasSaid("receiving_files"));
+  cluster.pass(300);
+  cluster.network.unblock(other.id, late.id);
+  expectWhole();
+  expect(late.hasSaid("disk_too_small")).toBe(false);
+});

@@ -53,8 +53,9 @@ export class ClusterSettings {
     const known = Math.max(this.#state.featureLevel, Math.min(this.toldLevel, self.featureLevel));
     if (known >= FEATURE.compressedFiles || self.featureLevel < FEATURE.compressedFiles)
       return known;
-    if (this.levelOf(raft.leaderId ?? self.nodeId) !== FEATURE.compressedFiles) return known;
-    // A leader of 0.4.0 does not tell, but it raises the level as soon as all members know it.
+    const shared = Math.min(this.levelOf(raft.leaderId ?? self.nodeId) ?? 0, self.featureLevel);
+    if (shared !== FEATURE.compressedFiles) return known;
+    // At level 4 a leader does not tell, but it raises the level as soon as all members know it.
     const knows = (nodeId: string): boolean =>
       (this.levelOf(nodeId) ?? 0) >= FEATURE.compressedFiles;
     return membership.members.every(({ nodeId }) => knows(nodeId))

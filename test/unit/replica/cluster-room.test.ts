@@ -185,8 +185,12 @@ test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a lo
   expect(late.hasSaid("data_quarantined")).toBe(false);
 });
 
-test("a member of a cluster that is held at level 4 compresses the files that it gets", () => {
-  const { late, leaveBehind, expectWhole } = filled({ featureLevels: { n1: 4, n2: 4, n3: 4 } });
+test.each([4, 5])("a member that is held at level 4 compresses files from level %d", (level) => {
+  const featureLevels = { n1: 4, n2: 4, n3: 4 };
+  const { cluster, late, leaveBehind, expectWhole } = filled({ featureLevels });
+  Object.assign(featureLevels, { n1: level, n2: level, n3: level, [late.id]: 4 });
+  for (const node of cluster.nodes) node.restart();
+  cluster.settle();
   leaveBehind();
   late.wipe();
   late.disk.files.freeBytesLimit = 800 * KIB;

@@ -1,11 +1,13 @@
 // Says which segment files belong to a log, and which of their entries count. Entries that a new leader has replaced stay at the
 // end of their file. The manifest tells where they begin; for a file that it does not list, the next segment's first write does.
 
-import type { Files, ReadableFiles } from "../disk.ts";
+import { COMMAND, CommandCursor } from "../../model/command-codec.ts";
+import { type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { firstFrameOf, headerOf, saltOf, visitWhole } from "./damaged-segment.ts";
 import { fileName, parseFileName } from "./files.ts";
 import { EMPTY_MANIFEST, type SealedSegment } from "./manifest.ts";
-import { CHAIN_START, sealedBytes } from "./segment.ts";
+import { IndexFile, partitionKey } from "./offset-index.ts";
+import { CHAIN_START, ENTRY_HEADER_BYTES, sealedBytes } from "./segment.ts";
 import { type EntryVisitor, isZeroFrom } from "./segment-scan.ts";
 
 /** A segment file. */
@@ -48,9 +50,40 @@ export function lastIndexOf(
     const isForeign = clusterId && clusterId !== (headerOf(files, name)?.clusterId ?? clusterId);
     // The repaired copy of an earlier segment has a higher number too.
     const next = firstFrameOf(files, name)?.firstIndex ?? 0;
-    if (!isForeign && next > own) return next - 1;
+    if (!isForeign && next > own) return indexedUpTo(files, file, next - 1);
   }
   return Infinity;
+}
+
+/** A segment that ends before `lastIndex` has lost its successor to reclaiming. Its offset index tells which records count. */
+function indexedUpTo(
+  files: ReadableFiles,
+  { name, sequence }: SegmentFile,
+  lastIndex: number,
+): number {
+  const [header, indexName] = [headerOf(files, name), fileName(sequence, "index")];
+  const stored = new Uint8Array(files.size(indexName) ?? 0);
+  if (header === undefined || stored.length === 0) return lastIndex;
+  try {
+    files.read(indexName, 0, stored);
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+  }
+  const index = IndexFile.open(stored, sequence, header.clusterId);
+  if (index === undefined) return lastIndex;
+  const cursor = new CommandCursor();
+  let indexed = lastIndex;
+  const visit: EntryVisitor = (bytes, view, at, entry) => {
+    const start = at + ENTRY_HEADER_BYTES + entry.dataBytes;
+    cursor.reset(bytes, view, start, start + entry.commandBytes);
+    while (cursor.next()) {
+      if (cursor.kind !== COMMAND.chunk) continue;
+      const { nextOffset = 0 } = index.range(partitionKey(cursor.topicId, cursor.partition)) ?? {};
+      if (cursor.chunkBaseOffset >= nextOffset) indexed = Math.min(indexed, entry.index - 1);
+    }
+  };
+  const whole = { name, salt: header.salt, end: files.size(name) ?? 0, chain: CHAIN_START };
+  return visitWhole(files, whole, visit).chain.index < lastIndex ? indexed : lastIndex;
 }
 
 /** The position up to which a segment counts, and the bytes that it lacks if it is cut off. */

@@ -84,3 +84,17 @@ test("a repair without the manifest brings no replaced entry back", () => {
   cluster.until(() => old.replica.isLeading);
   expect(old.texts(topic)).toEqual(["first", "second"]);
 });
+
+test("an export shows no replaced record when the manifest and the next segment are gone", () => {
+  const { cluster, old, files } = deposed();
+  const { sequence } = old.replica.log.segments.active;
+  const other = cluster.topic("other");
+  for (let i = 0; i < 20; i++) cluster.produce(other, "x".repeat(5000));
+  cluster.settle();
+  old.kill();
+  for (const name of [MANIFEST_FILE, fileName(sequence, "log")]) files.remove(name);
+
+  const found = Array.from(new Salvage(files).records()).filter(({ topic }) => topic === "t");
+
+  expect(found.map(({ firstOffset }) => firstOffset)).toEqual([0]);
+});

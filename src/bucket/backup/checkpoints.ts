@@ -1,6 +1,7 @@
 // Uploads checkpoints: the stream of an ordinary backup in parts, then its description.
 
 import type { BackupStream } from "../../broker/mod.ts";
+import { DiskBytes } from "../../log/mod.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
 import { type Done, encodeDone, packsOf, portraitOf } from "./catalog.ts";
 import type { Found } from "./chain.ts";
@@ -18,11 +19,18 @@ export class Checkpoints {
   #newest: Pick<Done, "applied" | "bytes"> | undefined;
   /** The time of the log since which a checkpoint is due. */
   #dueMs = Infinity;
+  /** The disk space that the node had reclaimed at the newest checkpoint, or when this term began. */
+  #reclaimed: DiskBytes;
 
   constructor(lead: Loops, guard: Guard, shipper: Shipper) {
     this.#lead = lead;
     this.#guard = guard;
     this.#shipper = shipper;
+    this.#reclaimed = this.#reclaimedNow;
+  }
+
+  get #reclaimedNow(): DiskBytes {
+    return new DiskBytes(this.#lead.parts.replica.log.rewriter.probe.bytes);
   }
 
   /** The last entry of the newest checkpoint. */
@@ -68,6 +76,12 @@ export class Checkpoints {
     const logBytes = this.#shipper.bytes;
     if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
     // A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since.
+    // Those must fit into the free part of an equal disk. A disk with little of that would take one checkpoint after the other.
+    const { segments, space } = replica.log;
+    const extra = this.#reclaimedNow.minus(this.#reclaimed);
+    const isOutgrown =
+      space.usable.times(0.5).isBelow(extra) && segments.sums.disk.times(0.25).isBelow(extra);
+    if (isOutgrown && !space.isShort) return true;
     return (
       logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes
     );
@@ -86,6 +100,7 @@ export class Checkpoints {
     lead.onEnd = stream.close;
     const { flaw, logFrom, shipped, bytes: logBytes } = this.#shipper;
     const applied = replica.appliedChain;
+    const reclaimed = this.#reclaimedNow;
     const { erased, onStored } = erasure.note();
     const moment = {
       erased,
@@ -105,6 +120,7 @@ export class Checkpoints {
       const done = { ...moment, ...(await this.#upload(stream, name)) };
       await this.#put(checkpointKey(lead.clusterId, name, "done"), encodeDone(done));
       this.#newest = done;
+      this.#reclaimed = reclaimed;
       onStored();
       this.#shipper.bytes -= logBytes;
       if (this.#shipper.flaw === flaw) this.#shipper.flaw = undefined;

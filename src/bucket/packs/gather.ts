@@ -75,6 +75,9 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
   const sizeOf = (file: LiveSegment): number => (file.isDerived ? file.position : file.fileBytes);
   const total = all.reduce((sum, file) => sum + sizeOf(file), 0);
   let lack = log.space.reserve.times(2).minus(log.space.usable);
+  // Full followers have stopped the writes, and only the leader can move records.
+  if (replica.gate.fullVoters.length > 0 && lack.isBelow(log.space.reserve))
+    lack = log.space.reserve;
   const isShort = lack.isPositive;
   if (total <= settings.localBytes && !isShort)
     return { files: [], bytes: 0, isShort: false, movable: new Map() };

@@ -80,6 +80,8 @@ for (const { name, file, command, isInstalled, complete } of LANGUAGES) {
       [];
     const program = complete(sample.replace("localhost:1109", new URL(node.url).host));
     await Bun.write(join(directory, file), program);
+    // With an empty cache, Go compiles its standard library first, which can outlast the wait below.
+    if (name === "go") await Bun.$`go build -o /dev/null ${join(directory, file)}`;
     const worker = Bun.spawn([...command, join(directory, file)], {
       stdout: "pipe",
       stderr: "ignore",

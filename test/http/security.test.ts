@@ -85,7 +85,7 @@ test("files have mode 0600 and directories 0700, whatever the umask is", async (
     await using node = await startNode({ dataDir, env: SETTINGS, wrapper: CARELESS });
     await exercise(node.url, dataDir);
     const running = modesOf(dataDir);
-    const kinds = new Set(running.map(([name]) => name.split(".").at(-1)));
+    const kinds = new Set(running.map(([name]) => name.split(".")[1]));
     for (const kind of ["log", "archive", "index", "base"]) expect([...kinds]).toContain(kind);
     for (const [name, mode] of running)
       expect({ name, mode }).toEqual({ name, mode: name.endsWith("/") ? "700" : "600" });

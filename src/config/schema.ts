@@ -133,7 +133,7 @@ export const ConfigSchema = v.object({
     2,
     0,
     1000,
-    "How many of the newest full log segments stay, even if all their records are deleted. Only a timed or requested compaction of a compacted topic rewrites them.",
+    "How many of the newest full log segments stay, even if all their records are deleted. A full disk, the erasure, and a timed or requested compaction of a compacted topic rewrite them all the same.",
   ),
   RF_HOLD_BYTES: size(
     1024 * MIB,
@@ -149,7 +149,7 @@ export const ConfigSchema = v.object({
     30_000,
     0,
     30 * 24 * 3_600_000,
-    "How many milliseconds a full log segment or an archive stays uncompressed, so that readers that are a little behind need not decompress it. The time begins again at each start.",
+    "How many milliseconds a full log segment stays uncompressed, so that readers that are a little behind need not decompress it. The time begins again at each start.",
   ),
   RF_DISK: oneOf(
     "auto",

@@ -73,6 +73,8 @@ export interface LogTuning {
   /** A topic with `max.compaction.lag.ms` gets a pass while at most this many bytes are unpaid, and otherwise after `keyStrictMs`. */
   readonly keyDebtBytesMax: number;
   readonly keyStrictMs: number;
+  /** Milliseconds for which its records must have waited until it may owe all of that. */
+  readonly keyCreditMs: number;
   /** Milliseconds after which new records get a pass, however few they are. */
   readonly keyOverdueMs: number;
   /** Bytes of the log after which a partition's next record batch gets a point in the offset index. */
@@ -155,6 +157,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   keyDebtBytesPerSecond: 128 << 10,
   keyDebtBytesMax: 512 << 20,
   keyStrictMs: 600_000,
+  keyCreditMs: 10_000,
   keyOverdueMs: 24 * 3600 * 1000,
   pointSpacingBytes: 256 << 10,
   readPieceBytes: 256 << 10,

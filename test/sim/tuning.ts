@@ -249,6 +249,7 @@ const LOG: Choices<LogTuning> = {
   keyDebtBytesPerSecond: [1 << 30],
   keyDebtBytesMax: [0],
   keyStrictMs: [0, 1000],
+  keyCreditMs: [],
   keyOverdueMs: [0, 1000],
   holdBytesMax: [0, 50_000],
   mergeBytesMin: [],

@@ -63,7 +63,8 @@ export class KeySchedule {
     this.#nowMs = nowMs;
     const all = new Map<number, Waiting>();
     const due: number[] = [];
-    let isPromised = false;
+    /** The longest wait of a partition that is owed a pass. */
+    let owedMs = -1;
     for (const [key, rule] of rules) {
       const work = workOf(key);
       if (work === undefined) continue;
@@ -75,13 +76,14 @@ export class KeySchedule {
       if (nowMs >= waiting.countMs) this.#count(key, rule, work, waiting, nowMs);
       const isOwed = rule.isStrict || waitedMs >= keyOverdueMs;
       if (isOwed || work.isMarked || waiting.isDue) due.push(key);
-      isPromised ||= isOwed;
+      if (isOwed) owedMs = Math.max(owedMs, waitedMs);
     }
     this.#waiting = all;
     if (nowMs < this.#restedMs) return [];
-    if (isPromised && nowMs - this.#timedMs >= keyStrictMs) return due;
-    const creditBytes = this.#earnedBy(due) + (isPromised ? keyDebtBytesMax : 0);
-    return this.#debtBytes <= creditBytes ? due : [];
+    if (owedMs >= 0 && nowMs - this.#timedMs >= keyStrictMs) return due;
+    // The credit grows with the wait, or one burst of writes would use it up, and its last records would wait for minutes.
+    const share = Math.min(1, Math.max(0, owedMs) / this.#tuning.keyCreditMs);
+    return this.#debtBytes <= this.#earnedBy(due) + share * keyDebtBytesMax ? due : [];
   }
 
   #count(key: number, rule: KeyTiming, { doneTo }: KeyWork, waiting: Waiting, nowMs: number): void {

@@ -85,6 +85,17 @@ test.each([
   expect(keys.probe.records).toBeGreaterThan(0);
 });
 
+test("a burst of writes does not use up the passes that a tiny max.compaction.lag.ms may owe", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const table = compacted(node, "table", { "max.compaction.lag.ms": "100" });
+  for (let i = 0; i <= 100; i++) {
+    node.produce(table, `${i}`, { key: "k" });
+    runFor(node, 100);
+  }
+  runFor(node, 12_000);
+  expect(node.texts(table)).toEqual(["100"]);
+});
+
 test("a timed pass reads neither other compacted topics nor the records between its own", () => {
   const node = SimNode.ready(simDisk(), { limits: LIMITS });
   const [other, plain] = [compacted(node, "other"), node.topic("plain")];

@@ -9,6 +9,7 @@ import { ANSWERS_ITSELF } from "./api.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
 import { Input } from "./input.ts";
+import type { LongLists } from "./long-lists.ts";
 import { Output } from "./output.ts";
 import { Pace } from "./pace.ts";
 import { PRODUCE } from "./produce.ts";
@@ -28,6 +29,7 @@ export interface Owner extends Shared {
   /** The memory of requests that have begun and wait. */
   readonly kept: Budget;
   readonly seats: Seats;
+  readonly longLists: LongLists;
   /** The connection's next request waits for something that all share. `pump` should be called when that may have changed. */
   wait(connection: Connection): void;
   /** The connection has replies to send. `flush` should be called soon. */
@@ -76,7 +78,9 @@ export class Connection implements Line {
   /** What the running request keeps while it waits. */
   #keptBytes = 0;
   /** How far the next request has come on its way in. */
-  #stage: "new" | "counted" | "admitted" = "new";
+  #stage: "new" | "counted" | "due" | "admitted" = "new";
+  /** The size of the request that began last. */
+  #size = 0;
   readonly #pace = new Pace();
   #afterReply: (() => void) | undefined;
   #unsent: { readonly output: Output; readonly held: Held } | undefined;
@@ -147,6 +151,8 @@ export class Connection implements Line {
       this.close();
   }
 
+  readonly #retry = (): void => this.pump();
+
   /** Counts the connection for the scope of its token, which a login changes. Throws `Dismissed`. */
   #sitDown(): void {
     const scope = this.session.scope;
@@ -171,7 +177,7 @@ export class Connection implements Line {
   /** Takes the next request through its checks. Returns whether it is whole and may begin. */
   #admit(): boolean {
     const input = this.#input;
-    const { serving, writes, memory } = this.shared;
+    const { serving, writes, memory, longLists } = this.shared;
     const size = input.nextSize;
     if (size === undefined) return false;
     const key = input.nextKey;
@@ -189,6 +195,10 @@ export class Connection implements Line {
       this.#stage = "counted";
     }
     if (this.#stage === "counted") {
+      if (!isProduce && !longLists.admits(size, this.#retry)) return this.#wait();
+      this.#stage = "due";
+    }
+    if (this.#stage === "due") {
       if (size > tuning.SMALL_REQUEST_BYTES) {
         const { admission } = serving;
         const bytes = isProduce ? size : Math.min(admission.bytesMax, size * tuning.DECODED_FACTOR);
@@ -231,6 +241,7 @@ export class Connection implements Line {
     const { session, shared } = this;
     const isProduce = this.#input.nextKey === PRODUCE.key;
     const size = this.#input.take(reader);
+    this.#size = size;
     this.#stage = "new";
     this.#afterReply = undefined;
     this.#hasMoved = true;
@@ -292,6 +303,10 @@ export class Connection implements Line {
 
   rest(ms: number): void {
     this.#pace.rest(ms);
+  }
+
+  turn(): Promise<void> {
+    return this.shared.longLists.turn(this.#size);
   }
 
   afterReply(task: () => void): void {

@@ -3,7 +3,7 @@
 import { api } from "./api.ts";
 import { CODE } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
-import { confirmLead, locate } from "./locate.ts";
+import { confirmLead, NamedTopic } from "./locate.ts";
 import { int16, int32, int64, listOf, since, string, struct, withDefault } from "./wire/fields.ts";
 
 /** Answers with the present end. A consumer beyond it has read from a log that a restore has replaced, and moves back. */
@@ -43,7 +43,7 @@ export const OFFSET_FOR_LEADER_EPOCH = api({
         name,
         partitions: partitions.map(({ index, leaderEpoch, epoch }) => {
           if (!isLeading) return { index, error: CODE.notLeader };
-          const { error, writtenOffset } = locate(call, name, index, leaderEpoch);
+          const { error, writtenOffset } = new NamedTopic(call, name).locate(index, leaderEpoch);
           if (error !== CODE.none || epoch < 0) return { index, error };
           // Without an epoch in the reply, a consumer would reset its offset.
           const known = present === NO_EPOCH ? epoch : Math.min(epoch, present);

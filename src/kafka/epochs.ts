@@ -19,10 +19,6 @@ export function leaderEpochOf(broker: BrokerApi): number {
   return hasLeader && broker.featureLevel >= FEATURE.leaderEpochs ? EPOCH_BASE + term : NO_EPOCH;
 }
 
-/** Whether a client knows only an earlier leader. A client that sends 0 knows none. */
-export const isFenced = (broker: BrokerApi, epoch: number): boolean =>
-  epoch > 0 && epoch < leaderEpochOf(broker);
-
 /** Writes an epoch into record batches, whose checksums do not cover it. */
 export function stampEpoch(batches: Uint8Array, epoch: number): void {
   for (let at = 0; at < batches.length; at += AT.leaderEpoch + int32At(batches, at + AT.length))

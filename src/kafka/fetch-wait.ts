@@ -74,9 +74,11 @@ export async function waitForBytes(
     // The partitions as they are now take more memory than the request, and are found anew after the wait.
     wanted.length = 0;
     const hasRoom = call.keep(keptBytes + watch.bytes);
-    if (hasRoom && (await longPolls.wait(scope, call.signal, leftMs, watch.begin)).ok) continue;
-    call.rest(Math.min(leftMs, REST_MS));
-    return look();
+    if (!hasRoom || !(await longPolls.wait(scope, call.signal, leftMs, watch.begin)).ok) {
+      call.rest(Math.min(leftMs, REST_MS));
+      return look();
+    }
+    await call.turn();
   }
 }
 

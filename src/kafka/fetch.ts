@@ -7,7 +7,7 @@ import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
 import { PARTITION, type PartitionReply, readPage } from "./fetch-page.ts";
 import { isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
-import { confirmLead, failed, locate } from "./locate.ts";
+import { confirmLead, failed, type Located, NamedTopic } from "./locate.ts";
 import { hidesMarkers } from "./markers.ts";
 import { Pace } from "./steps.ts";
 import * as tuning from "./tuning.ts";
@@ -64,43 +64,44 @@ const BY_ID = 13;
 /** The cold reads that a connection's last fetch has left running, and the places that it has asked for. */
 const unfinished = new WeakMap<AbortSignal, { places: string; cold: ColdPartitions }>();
 
-const wantedOf = (call: Call, { topics, isolation }: Request): Wanted[] =>
-  topics.flatMap(({ name, id, partitions }) =>
-    partitions.map(({ index, leaderEpoch, offset, maxBytes }) => {
-      const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = locate(
-        call,
-        call.version >= BY_ID ? id : name,
-        index,
-        leaderEpoch,
-      );
-      const isOutside = error === CODE.none && (offset < startOffset || offset > writtenOffset);
-      const code = isOutside ? CODE.offsetOutOfRange : error;
-      const count = topic?.recordCount(index, offset) ?? 0;
-      return {
-        error: code,
-        topic,
-        startOffset,
-        nextOffset,
-        writtenOffset,
-        bytes,
-        index,
-        offset,
-        maxBytes,
-        count,
-        hasMarkers: hidesMarkers(call, isolation),
-      };
-    }),
-  );
+type Asked = Request["topics"][number]["partitions"][number];
+
+function wantedOf(at: Located, { index, offset, maxBytes }: Asked, hasMarkers: boolean): Wanted {
+  const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = at;
+  const isOutside = error === CODE.none && (offset < startOffset || offset > writtenOffset);
+  return {
+    error: isOutside ? CODE.offsetOutOfRange : error,
+    topic,
+    startOffset,
+    nextOffset,
+    writtenOffset,
+    bytes,
+    index,
+    offset,
+    maxBytes,
+    count: topic !== undefined && offset < nextOffset ? topic.recordCount(index, offset) : 0,
+    hasMarkers,
+  };
+}
 
 /** Returns a function that finds a request's partitions anew. A topic that is created again during the request is not its topic. */
-function lookFor(call: Call, request: Request): () => Wanted[] {
+function lookFor(call: Call, { topics, isolation }: Request): () => Wanted[] {
   const first: (HeldTopic | undefined)[] = [];
-  return () =>
-    wantedOf(call, request).map((one, i) => {
-      first[i] ??= one.topic?.id === first[i - 1]?.id ? first[i - 1] : one.topic;
-      const refusal = one.topic && first[i]?.refusal;
-      return refusal === undefined ? one : { ...one, ...failed(codeOf(refusal)), count: 0 };
-    });
+  return () => {
+    const hasMarkers = hidesMarkers(call, isolation);
+    const wanted: Wanted[] = [];
+    for (const [i, { name, id, partitions }] of topics.entries()) {
+      const named = new NamedTopic(call, call.version >= BY_ID ? id : name);
+      first[i] ??= named.held;
+      const refusal = first[i]?.refusal;
+      for (const asked of partitions) {
+        const at = named.locate(asked.index, asked.leaderEpoch);
+        const isReplaced = refusal !== undefined && at.topic !== undefined;
+        wanted.push(wantedOf(isReplaced ? failed(codeOf(refusal)) : at, asked, hasMarkers));
+      }
+    }
+    return wanted;
+  };
 }
 
 /**

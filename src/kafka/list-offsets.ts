@@ -8,7 +8,7 @@ import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
-import { confirmLead, locate } from "./locate.ts";
+import { confirmLead, NamedTopic } from "./locate.ts";
 import { READ_COMMITTED } from "./markers.ts";
 import { scanRecords } from "./scan.ts";
 import { Pace } from "./steps.ts";
@@ -96,7 +96,7 @@ async function find(
   }: Readonly<Record<"index" | "leaderEpoch" | "timeMs", number>>,
   isolation: number,
 ): Promise<Found> {
-  const at = locate(call, name, partition, leaderEpoch);
+  const at = new NamedTopic(call, name).locate(partition, leaderEpoch);
   if (at.topic === undefined) return { error: at.error };
   // Kafka Streams restores its state up to the end for `read_uncommitted`, so that must be the true one.
   const endOffset = isolation === READ_COMMITTED ? at.nextOffset : at.writtenOffset;

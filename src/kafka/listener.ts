@@ -20,6 +20,7 @@ import { serveRelayed } from "./admin/at-leader.ts";
 import { buffers } from "./buffers.ts";
 import { Connection, type Owner } from "./connection.ts";
 import type { Line } from "./exchange.ts";
+import { LongLists } from "./long-lists.ts";
 import { RequestMemory } from "./request-memory.ts";
 import { Seats } from "./seats.ts";
 import { SharedRanges } from "./shared-ranges.ts";
@@ -50,6 +51,7 @@ export class KafkaListener implements NodeListener, Owner {
   readonly stats = new KafkaStats();
   readonly writes: Writes;
   readonly ranges = new SharedRanges();
+  readonly longLists = new LongLists();
   readonly memory: RequestMemory;
   readonly kept: Budget;
   readonly seats: Seats;

@@ -1,10 +1,11 @@
 // Finds the partition that a reader names, or the reason why it cannot read it here.
 
+import type { BrokerApi } from "../broker/mod.ts";
 import { HeldTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
-import { isFenced } from "./epochs.ts";
-import { topicFinder, topicWith } from "./topics.ts";
+import { leaderEpochOf } from "./epochs.ts";
+import { listedTopic, topicFinder } from "./topics.ts";
 
 /** Longest wait in milliseconds until a majority confirms that the node's state is current. */
 const BARRIER_MS = 2000;
@@ -31,29 +32,42 @@ export const failed = (error: number): Located => ({
   bytes: 0,
 });
 
-/**
- * Finds a partition that the client may read, on the leader.
- * @param nameOrId The topic. @param epoch The leader epoch that the client knows.
- */
-export function locate(
-  call: Call,
-  nameOrId: string | Uint8Array,
-  partition: number,
-  epoch: number,
-): Located {
-  const { broker } = call;
-  const name = typeof nameOrId === "string" ? nameOrId : topicFinder(broker)(nameOrId)?.name;
-  if (name !== undefined && !mayUse(call, "read", name))
-    return failed(CODE.topicAuthorizationFailed);
-  if (broker.leaderGate() !== undefined) return failed(CODE.notLeader);
-  if (name === undefined) return failed(CODE.unknownTopicId);
-  if (isFenced(broker, epoch)) return failed(CODE.fencedLeaderEpoch);
-  const found = topicWith(broker, name, partition);
-  if (found === undefined) return failed(CODE.unknownTopicOrPartition);
-  const topic = new HeldTopic(call.serving, found);
-  const { startOffset, nextOffset, bytes } = topic.partition(partition);
-  const writtenOffset = topic.writtenOffset(partition);
-  return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
+/** A topic that a reader names, as the node's state has it until the next wait. */
+export class NamedTopic {
+  /** Undefined if the reader may not or cannot read it here. */
+  readonly held: HeldTopic | undefined;
+  readonly #broker: BrokerApi;
+  readonly #error: number;
+  readonly #epoch: number;
+
+  constructor(call: Call, nameOrId: string | Uint8Array) {
+    const { broker } = call;
+    const name = typeof nameOrId === "string" ? nameOrId : topicFinder(broker)(nameOrId)?.name;
+    this.#broker = broker;
+    this.#epoch = leaderEpochOf(broker);
+    this.#error = errorOf(call, name);
+    const isOpen = name !== undefined && this.#error === CODE.none;
+    const found = isOpen ? listedTopic(broker, name) : undefined;
+    this.held = found && new HeldTopic(call.serving, found);
+  }
+
+  /** @param epoch The leader epoch that the client knows. A client that sends 0 knows none. */
+  locate(partition: number, epoch: number): Located {
+    const topic = this.held;
+    if (this.#error !== CODE.none) return failed(this.#error);
+    if (epoch > 0 && epoch < this.#epoch) return failed(CODE.fencedLeaderEpoch);
+    if (topic === undefined || partition < 0 || partition >= topic.partitions)
+      return failed(CODE.unknownTopicOrPartition);
+    const { startOffset, nextOffset, bytes } = this.#broker.partition(topic.id, partition);
+    const writtenOffset = this.#broker.writtenOffset(topic.id, partition);
+    return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
+  }
+}
+
+function errorOf(call: Call, name: string | undefined): number {
+  if (name !== undefined && !mayUse(call, "read", name)) return CODE.topicAuthorizationFailed;
+  if (call.broker.leaderGate() !== undefined) return CODE.notLeader;
+  return name === undefined ? CODE.unknownTopicId : CODE.none;
 }
 
 /** Waits until this node has applied all that was committed before the call. Resolves to false if no majority confirms that. */

@@ -18,7 +18,7 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
   ),
   gauge(
     "ayder_kafka_waiting_connections",
-    "Connections that wait for memory, the log or a rate limit.",
+    "Connections that wait for memory, the log, a rate limit or their turn.",
     () => stats?.waiting ?? 0,
   ),
   counters("ayder_kafka_requests_total", "Requests of Kafka clients.", () =>

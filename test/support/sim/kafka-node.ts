@@ -108,6 +108,7 @@ export class KafkaNode {
       signal,
       connectedMs: 0,
       afterReply,
+      turn: () => Promise.resolve(),
       ...parts,
       ...more,
     } as never;

@@ -4,6 +4,7 @@ import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { CODE } from "../../../src/kafka/codes.ts";
 import { FETCH } from "../../../src/kafka/fetch.ts";
 import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/kafka/groups/membership.ts";
+import { NamedTopic } from "../../../src/kafka/locate.ts";
 import { METADATA } from "../../../src/kafka/metadata.ts";
 import { FIRST_REQUESTS } from "../../../src/kafka/tuning.ts";
 import { Shares } from "../../../src/model/shares.ts";
@@ -116,6 +117,34 @@ test("a write wakes only the fetches of its partition, however many they read", 
   expect(only((await fetched).topics).partitions[254]?.endOffset).toBe(1);
   expect(waits).toHaveBeenCalledTimes(1);
   expect(limitOf(scene, "kafka_waiting_bytes").table.total()).toBe(0);
+});
+
+test("many wide fetches begin and wake over several passes of the event loop", async () => {
+  await using scene = await startScene();
+  const { longPolls } = scene.node.serving;
+  await scene.http("dev", "POST", "/broker/topics", { name: "b.quiet", partitions: 1 });
+  const [readers, partitions] = [30, 2000];
+  const clients = await Array.fromAsync({ length: readers }, () => scene.kafka("b"));
+  using looks = spyOn(NamedTopic.prototype, "locate");
+  let [seen, most, isDone] = [0, 0, false];
+  const count = () => {
+    most = Math.max(most, looks.mock.calls.length - seen);
+    seen = looks.mock.calls.length;
+    if (!isDone) setImmediate(count);
+  };
+  count();
+
+  const topics = [...waitingFetch().topics, ...waitingFetch(partitions, "b.quiet").topics];
+  const fetched = clients.map((client) => client.ask(FETCH, { ...waitingFetch(), topics }));
+  await waitUntil("all wait", () => longPolls.polls === readers);
+  await (await scene.kafka("b")).produce("b.t", 0, [{}]);
+  const replies = await Promise.all(fetched);
+  isDone = true;
+
+  expect(replies.map((reply) => reply.topics[0]?.partitions[0]?.endOffset)).toEqual(
+    Array(readers).fill(1),
+  );
+  expect(most).toBeWithin(partitions, (readers / 3) * partitions);
 });
 
 test("a scope has one reserve of the memory for requests, over all threads", () => {

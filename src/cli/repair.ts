@@ -71,6 +71,11 @@ function linesOf(plan: Omit<RepairPlan, "apply">, { style }: Voice): readonly st
       : [
           `${lostEntries} log entries are lost, together with the changes of topics, groups and keys in them`,
         ]),
+    ...(plan.abortedTransactions === 0
+      ? []
+      : [
+          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and no reader gets their records`,
+        ]),
     ...(skippedOffsets === 0
       ? []
       : [

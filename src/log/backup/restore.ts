@@ -216,6 +216,8 @@ export class Restore implements BackupVisitor {
     const { index, term } = endOfOffer({ segments: all, compacted: head.offer.compacted });
     const manifest = {
       ...readManifest(this.#files),
+      // The files were found clean at a later entry, before which a transaction may have committed that is aborted here.
+      clean: undefined,
       nextSequence: this.#nextSequence,
       openFrom: this.#nextSequence,
       open: [],

@@ -50,7 +50,7 @@ export class SalvagedBase {
     for (const item of wholeItems(files, name, damaged)) {
       // A snapshot's items are sorted by command kind, and topics come first.
       isPastTopics ||= item.kind > COMMAND.topicDeleted && item.kind !== COMMAND.featureLevel;
-      notes.take(item);
+      notes.take(item, end.index);
       if (item.kind === COMMAND.remembered) item.remembered(outcome);
       // Omit idempotency keys newer than the rebuilt snapshot: the log still has them. Omit partition end offsets: `complete` recomputes them.
       const isLeftOut =

@@ -49,6 +49,8 @@ export interface RepairPlan {
   readonly lost: readonly LostRecords[];
   /** Number of lost log entries. Besides records, they may have contained changes to topics, groups and keys. */
   readonly lostEntries: number;
+  /** Number of Kafka's transactions that are aborted, because they were open or their commit is lost. */
+  readonly abortedTransactions: number;
   /**
    * Number of offsets that every partition skips when an unknown amount of the log's end is lost. It is more than the lost part
    * can have used, so that no offset is assigned twice. 0 if no such loss happened.
@@ -138,6 +140,7 @@ class Repair {
       problems: this.#notes.problems,
       lost: notes.lost,
       lostEntries: this.#notes.lostEntries,
+      abortedTransactions: isDamaged && notes.hasLoss ? notes.transactions.open().length : 0,
       skippedOffsets: isDamaged ? Math.ceil(this.#notes.lostBytes / RECORD_BYTES_MIN) : 0,
       lastWholeMs,
       apply: () => {
@@ -153,6 +156,7 @@ class Repair {
   #foldBase(name: string): void {
     if (this.#isWhole(name)) {
       this.#fold(name);
+      this.#notes.baseIndex = this.#baseIndex;
       return;
     }
     this.#isBaseLost = true;
@@ -168,7 +172,7 @@ class Repair {
   /** Reads all items of a base snapshot or delta. */
   #fold(name: string): void {
     const reader = new StateFileReader(this.#files, name, corrupt);
-    while (reader.next()) this.#notes.take(reader.item);
+    while (reader.next()) this.#notes.take(reader.item, reader.header.chain.index);
   }
 
   /** Adds a sealed segment to the repaired log. Even if it is lost, an intact index and file of state changes tell what it contained. */
@@ -351,6 +355,8 @@ class Repair {
     const manifest: Manifest = {
       ...this.#manifest,
       base,
+      // A transaction that is aborted now may have records in files that counted as clean.
+      clean: undefined,
       nextSequence: this.#nextSequence,
       openFrom: this.#nextSequence,
       open: [],

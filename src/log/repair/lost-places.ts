@@ -1,6 +1,7 @@
 // Finds the offsets that no file of a damaged log contains, and adds placeholder files for them. So a reader learns where to
 // continue, and no offset is assigned twice.
 
+import { viewOf } from "../../lib/bytes.ts";
 import type { ControlCommand } from "../../model/command-codec.ts";
 import { RECORD_BYTES_MIN } from "../../model/record.ts";
 import { endOf } from "../format/manifest.ts";
@@ -80,15 +81,13 @@ export function coverLost(
     if (to > from) gaps.push({ key, from, to });
   }
   notes.lostEntries += Math.max(0, notes.syncedIndex - end.index);
-  const aborts =
-    notes.lostBytes + notes.lostEntries + notes.lost.length > 0
-      ? [...notes.transactions.aborts(), ...notes.fences.commands()]
-      : [];
-  const addedEntries = Math.ceil(notes.lostBytes / ENTRY_HEADER_BYTES) || Math.sign(aborts.length);
+  const settled = notes.hasLoss ? notes.settlement(end.timestampMs) : new Uint8Array(0);
+  const addedEntries = Math.ceil(notes.lostBytes / ENTRY_HEADER_BYTES) || Math.sign(settled.length);
   const lastIndex = Math.max(end.index, notes.syncedIndex) + addedEntries;
   if (gaps.length === 0 && lastIndex === end.index) return covered;
   const chain = { ...end, index: lastIndex };
   covered.push(makeLost(end.index + 1, chain, gaps));
-  for (const command of [...reserved, ...aborts]) notes.mend(command);
+  for (const command of reserved) notes.mend(command);
+  notes.mending?.addCommands(settled, viewOf(settled), 0, settled.length);
   return covered;
 }

@@ -8,9 +8,11 @@ import {
   type ControlCommand,
   putCommand,
 } from "../../model/command-codec.ts";
+import { hourOf } from "../../model/group-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import type { DeltaBuilder } from "../state/delta.ts";
+import { PositionTally } from "./position-tally.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { StateOutline } from "./state-outline.ts";
 import { TransactionTally } from "./transaction-tally.ts";
@@ -33,8 +35,9 @@ export interface Gap {
 /** Collects what a repair finds in a damaged data directory. The log's commands must be added in log order. */
 export class RepairNotes {
   readonly outline = new StateOutline();
-  readonly transactions = new TransactionTally();
-  readonly fences = new ProducerFences();
+  readonly transactions = new TransactionTally((key) => this.#floorOf(key));
+  /** The end of the base, once it is taken whole. Older entries are read only to index them. */
+  baseIndex = 0;
   /** The problems that the repair found in the data directory, one sentence each. */
   readonly problems: string[] = [];
   lostEntries = 0;
@@ -44,6 +47,8 @@ export class RepairNotes {
   syncedIndex = 0;
   /** The file of state changes into which a repair writes replacements for lost commands, such as a topic's creation. */
   mending: DeltaBuilder | undefined;
+  readonly #positions = new PositionTally();
+  readonly #fences = new ProducerFences();
   readonly #lost: LostRecords[] = [];
   /** For each partition, the count of lost log bytes (`lostBytes`) at its last readable command. Only bytes lost later can hide more records. */
   readonly #lostBefore = new Map<number, number>();
@@ -53,13 +58,16 @@ export class RepairNotes {
     { readonly into: DeltaBuilder; readonly command: ControlCommand }
   >();
 
-  /** Adds an intact command of the damaged log to the repair's findings. */
-  take(item: CommandCursor): void {
+  /** Adds an intact command of the damaged log to the repair's findings. @param index That of its entry or state file. */
+  take(item: CommandCursor, index: number): void {
     const { kind } = item;
     if (kind === COMMAND.chunk || kind === COMMAND.progressed)
       this.#lostBefore.set(partitionKey(item.topicId, item.partition), this.lostBytes);
-    this.transactions.take(item, Infinity, false);
-    this.fences.take(item);
+    if (index > this.baseIndex) {
+      this.transactions.take(item, index, false);
+      this.#positions.take(item, this.lostBytes);
+      this.#fences.take(item);
+    }
     const missing = this.outline.take(item);
     if (missing !== undefined) this.mend(missing);
   }
@@ -76,6 +84,28 @@ export class RepairNotes {
     } else add(into, command);
   }
 
+  /** The commands that settle all transactions after a loss, and fence their producers. @param nowMs The log's last time. */
+  settlement(nowMs: number): Uint8Array {
+    const { transactions, outline } = this;
+    const writer = new ByteWriter();
+    for (const command of [...transactions.commands(), ...this.#fences.commands()])
+      putCommand(writer, command);
+    this.#positions.put(
+      writer,
+      hourOf(nowMs),
+      ({ topicId, partition }) => partition < (outline.topics.get(topicId)?.partitions ?? 0),
+      (number) => transactions.isCommitted(number),
+    );
+    return writer.written();
+  }
+
+  /** The first offset of a partition that is neither deleted nor packed; `Infinity` if its topic is deleted. */
+  #floorOf(key: number): number {
+    const { outline } = this;
+    if (outline.topicAt(key) === undefined) return Infinity;
+    return Math.max(outline.floors.get(key) ?? 0, outline.packed.endOf(key));
+  }
+
   /** Writes the commands with which the repair replaces lost ones. Call after all commands of the log were added. */
   finish(): void {
     for (const { into, command } of this.#created.values()) add(into, command);
@@ -83,12 +113,16 @@ export class RepairNotes {
 
   /** Notes lost records of a partition. Those that were already deleted or packed do not count. */
   lose({ key, from, to }: Gap): void {
-    const { floors, packed } = this.outline;
-    const firstOffset = Math.max(from, floors.get(key) ?? 0, packed.endOf(key));
+    const firstOffset = Math.max(from, this.#floorOf(key));
     const topic = this.outline.topicAt(key)?.name;
     if (topic === undefined || to <= firstOffset) return;
     const partition = key % PARTITIONS_PER_TOPIC_MAX;
     this.#lost.push({ topic, partition, firstOffset, nextOffset: to });
+  }
+
+  /** Whether entries or records are lost. */
+  get hasLoss(): boolean {
+    return this.lostBytes + this.lostEntries + this.#lost.length > 0;
   }
 
   /** Number of unreadable log bytes after a partition's last known command. They may have held more of its records. */

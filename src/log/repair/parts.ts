@@ -115,7 +115,7 @@ function takeCommands(
   let data = start - header.dataBytes;
   let isWhole = true;
   while (cursor.next()) {
-    notes.take(cursor);
+    notes.take(cursor, header.index);
     if (cursor.kind !== COMMAND.chunk) continue;
     const { topicId, partition, chunkBaseOffset: from, chunkCount } = cursor;
     const key = partitionKey(topicId, partition);

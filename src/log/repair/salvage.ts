@@ -101,7 +101,11 @@ export class Salvage {
   /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
   readonly missing: MissingRecords[] = [];
   readonly #packed = new PackedTally();
-  readonly #transactions = new TransactionTally();
+  readonly #transactions = new TransactionTally((key) =>
+    this.#isDeleted(Math.floor(key / PARTITIONS_PER_TOPIC_MAX))
+      ? Infinity
+      : (this.#floors.get(key) ?? 0),
+  );
   readonly #files: SalvageableFiles;
   readonly #readable: ReadableFiles;
   readonly #names = new Map<number, string>();

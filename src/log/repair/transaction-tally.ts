@@ -1,4 +1,6 @@
-// Finds out from the commands in the files of a log which records belong to transactions that are not committed.
+// Finds out from the commands in the files of a log which records belong to transactions that are not committed. Any command may
+// be lost, so the removal of a range counts only with its reason: a commit, a join, or the end of its records. Otherwise a lost
+// entry could show aborted records, or a part of a transaction.
 
 import { COMMAND, type CommandCursor } from "../../model/command-codec.ts";
 import { AbortedRuns } from "../../model/holes.ts";
@@ -9,11 +11,14 @@ import {
   keyedTableOf,
   keyedValueOf,
 } from "../../model/keyed-commands.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
   decodeRange,
   decodeTransaction,
   NO_LOG_TAG,
   numberIn,
+  rangeRemoved,
+  rangeSet,
   type TransactionHead,
   type TransactionRange,
   transactionRemoved,
@@ -22,21 +27,34 @@ import {
 import { partitionKey } from "../format/offset-index.ts";
 
 interface Noted<Value> {
-  /** Undefined if it is removed. */
-  readonly value: Value | undefined;
+  /** The last known value, also of one that is removed. */
+  value: Value | undefined;
+  /** The log index of the entry or state file that removes it; 0 if none does. */
+  removedAt: number;
   /** The log index of the state file that has it; 0 if it comes from an entry. */
-  readonly savedAt: number;
+  savedAt: number;
 }
 
 type Table<Value> = Map<number, Noted<Value>>;
 
-/** Takes the commands of state files in any order, and then those of entries in log order. */
+/** A range that hides records unless its transaction has committed. */
+type Hiding = TransactionRange & Pick<Noted<unknown>, "removedAt">;
+
+/** Takes the commands of state files in any order, and then those of entries in log order. Ask it after the last command. */
 export class TransactionTally {
   readonly #heads: Table<TransactionHead> = new Map();
   /** By partition key and first offset. */
   readonly #ranges = new Map<number, Table<TransactionRange>>();
+  readonly #committed = new Set<number>();
   readonly #uncommitted = new Map<number, AbortedRuns>();
+  readonly #floorOf: (key: number) => number;
+  #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
   #baseIndex = 0;
+
+  /** @param floorOf The first offset of a partition that is neither deleted nor packed; `Infinity` if its topic is deleted. */
+  constructor(floorOf: (key: number) => number) {
+    this.#floorOf = floorOf;
+  }
 
   take(item: CommandCursor, index: number, isSaved: boolean): void {
     const isSet = item.kind === COMMAND.keyedSet;
@@ -44,22 +62,23 @@ export class TransactionTally {
     const table = keyedTableOf(item);
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
     const { key, topicId, partition } = keyedPlaceOf(item);
-    const note = <Value>(
-      into: Table<Value>,
-      decode: (...bytes: [Uint8Array, Uint8Array]) => Value,
-    ): void => {
-      if ((into.get(numberIn(key))?.savedAt ?? 0) >= index + Number(isSaved)) return;
-      const value = isSet ? decode(key, keyedValueOf(item)) : undefined;
-      if (isSet || isSaved) into.set(numberIn(key), { value, savedAt: isSaved ? index : 0 });
-      else into.delete(numberIn(key));
+    const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
+      const noted = into.getOrInsert(numberIn(key), { value, removedAt: 0, savedAt: 0 });
+      const isStale = noted.savedAt >= index + Number(isSaved);
+      if (!isStale || noted.removedAt > 0) noted.value = value ?? noted.value;
+      if (isStale) return;
+      noted.removedAt = isSet ? 0 : index;
+      noted.savedAt = isSaved ? index : 0;
     };
     if (table === KEYED_TABLE.transactionRange) {
       const place = partitionKey(topicId, partition);
-      note(
-        this.#ranges.getOrInsertComputed(place, () => new Map()),
-        decodeRange,
-      );
-    } else if (key.length > 0) note(this.#heads, decodeTransaction);
+      const ranges = this.#ranges.getOrInsertComputed(place, () => new Map());
+      note(ranges, isSet ? decodeRange(key, keyedValueOf(item)) : undefined);
+    } else if (key.length > 0) {
+      const head = isSet ? decodeTransaction(key, keyedValueOf(item)) : undefined;
+      if (head?.isCommitted === true) this.#committed.add(head.number);
+      note(this.#heads, head);
+    }
   }
 
   /** Notes that a whole base was taken. It does not list what is removed, so older files count for nothing. */
@@ -69,34 +88,74 @@ export class TransactionTally {
       for (const [number, { savedAt }] of table) if (savedAt < baseIndex) table.delete(number);
   }
 
-  /** The offsets of a partition that are open or aborted. Call it after the last command. */
+  /** The ranges of each partition in order, without those that were joined to an earlier one or removed with their records. */
+  #settle(): ReadonlyMap<number, readonly Hiding[]> {
+    if (this.#hiding !== undefined) return this.#hiding;
+    const all = new Map<number, Hiding[]>();
+    for (const [key, table] of this.#ranges) {
+      const known = [...table.values()].flatMap(({ value, removedAt }) =>
+        value === undefined ? [] : { ...value, removedAt },
+      );
+      const hiding: Hiding[] = [];
+      const floor = this.#floorOf(key);
+      let end = 0;
+      for (const range of known.sort((left, right) => left.first - right.first)) {
+        if (range.next <= end) continue;
+        end = range.next;
+        if (floor === Infinity || (range.removedAt > 0 && end <= floor)) continue;
+        hiding.push(range);
+        // A committed transaction is removed after its ranges, and an aborted one before them.
+        const endedAt = this.#heads.get(range.number)?.removedAt ?? 0;
+        if (range.removedAt > 0 && range.removedAt <= endedAt) this.#committed.add(range.number);
+      }
+      all.set(key, hiding);
+    }
+    this.#hiding = all;
+    return all;
+  }
+
+  isCommitted(number: number): boolean {
+    this.#settle();
+    return this.#committed.has(number);
+  }
+
+  /** The offsets of a partition that are open or aborted. */
   uncommitted(key: number): AbortedRuns | undefined {
-    const table = this.#ranges.get(key);
-    if (table === undefined) return undefined;
+    const hiding = this.#settle().get(key);
+    if (hiding === undefined) return undefined;
     return this.#uncommitted.getOrInsertComputed(key, () => {
-      const runs = valuesOf(table)
-        .filter(({ number }) => this.#heads.get(number)?.value?.isCommitted !== true)
-        .map(({ first, next }) => [first, next] as const)
-        .sort(([left], [right]) => left - right);
-      // A damaged log may lack the removal of a range that was joined to an earlier one.
-      const outer: typeof runs = [];
-      for (const run of runs) if (run[1] > (outer.at(-1)?.[1] ?? 0)) outer.push(run);
-      return new AbortedRuns(AbortedRuns.boundsOf(outer));
+      const hidden = hiding.filter(({ number }) => !this.#committed.has(number));
+      return new AbortedRuns(AbortedRuns.boundsOf(hidden.map(({ first, next }) => [first, next])));
     });
   }
 
-  /** The commands that end all open transactions. The leader fences the producer of one that has the tag of another log. */
-  aborts(): KeyedCommand[] {
-    const open = valuesOf(this.#heads).filter(({ isCommitted }) => !isCommitted);
-    open.sort((left, right) => left.number - right.number);
+  /** The transactions whose end is not known, the oldest first. */
+  open(): TransactionHead[] {
+    return [...this.#heads.values()]
+      .flatMap(({ value, removedAt }) => (removedAt === 0 && value) || [])
+      .filter(({ isCommitted }) => !isCommitted)
+      .sort((left, right) => left.number - right.number);
+  }
+
+  /**
+   * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
+   * has the tag of another log.
+   */
+  *commands(): Generator<KeyedCommand> {
+    for (const [key, hiding] of this.#settle()) {
+      const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
+      const place = { topicId, partition: key % PARTITIONS_PER_TOPIC_MAX };
+      for (const range of hiding) {
+        const isCommitted = this.#committed.has(range.number);
+        if (isCommitted && range.removedAt === 0) yield rangeRemoved(place, range.first);
+        if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
+      }
+    }
+    const open = this.open();
     const newest = new Map(open.map((head) => [head.id, head]));
-    return open.map((head) =>
-      newest.get(head.id) === head
+    for (const head of open)
+      yield newest.get(head.id) === head
         ? transactionSet({ ...head, logTag: NO_LOG_TAG })
-        : transactionRemoved(head.number),
-    );
+        : transactionRemoved(head.number);
   }
 }
-
-const valuesOf = <Value>(table: Table<Value>): Value[] =>
-  [...table.values()].flatMap(({ value }) => value ?? []);

@@ -1,6 +1,7 @@
 // A transactional producer of Kafka that calls the broker of a simulated node. Each method runs the node until it has its answer.
 
 import { encodeText } from "../../../src/lib/bytes.ts";
+import { NO_NOTE } from "../../../src/model/group-commands.ts";
 import { emptyEncodedBatch } from "../../../src/model/produce.ts";
 import { putRecord, recordSize } from "../../../src/model/record.ts";
 import type { SimNode } from "./node.ts";
@@ -70,6 +71,17 @@ export class SimTransactor {
     if ("refused" in outcome) throw new Error(`Refused: ${outcome.refused.code}`);
     this.#sequences.set(`${topicId} ${partition}`, sequence + records.length);
     return outcome.firstOffset;
+  }
+
+  /** Adds the offset at which a group continues in partition 0 of a topic. */
+  position(group: string, topic: string, nextOffset: number): void {
+    const node = this.#node();
+    const caller = { group, memberId: "", instanceId: undefined, generation: -1 };
+    const positions = [{ topic, partition: 0, nextOffset, ...NO_NOTE }];
+    const added = node.wait(
+      node.broker.kafkaTransactions.addPositions(this.#sender, caller, positions),
+    );
+    if (!added.ok) throw new Error(`Refused: ${added.error}`);
   }
 
   end(isCommit: boolean): void {

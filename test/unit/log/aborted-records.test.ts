@@ -9,6 +9,7 @@ import { readParts } from "../../../src/log/backup/reader.ts";
 import { Restore } from "../../../src/log/backup/restore.ts";
 import { StoredTopic } from "../../../src/log/backup/stored-topic.ts";
 import { openBackup } from "../../../src/log/backup/verify.ts";
+import { readManifest } from "../../../src/log/format/manifest.ts";
 import { planRepair, Salvage } from "../../../src/log/mod.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
@@ -181,6 +182,16 @@ test.each([1, 2, 3, 4])(
   },
 );
 
+/** Damages the entry that has a text. */
+function damage(files, text: string): void {
+  for (const name of files.list().filter((each) => each.endsWith(".log"))) {
+    const bytes = Buffer.alloc(files.size(name) ?? 0);
+    files.read(name, 0, bytes);
+    if (bytes.includes(text))
+      files.write(name, bytes.indexOf(text) - 60, new Uint8Array(80).fill(7));
+  }
+}
+
 test.each(["first half", "second half"])(
   "a repair aborts a transaction whose %s is lost",
   (lost) => {
@@ -193,16 +204,12 @@ test.each(["first half", "second half"])(
     node = node.restarted(OPTIONS);
     node.rest();
     const { files } = node.disk;
-    for (const name of files.list().filter((each) => each.endsWith(".log"))) {
-      const bytes = Buffer.alloc(files.size(name) ?? 0);
-      files.read(name, 0, bytes);
-      if (bytes.includes(lost))
-        files.write(name, bytes.indexOf(lost) - 60, new Uint8Array(80).fill(7));
-    }
+    damage(files, lost);
     for (const name of files.list()) if (/\.(index|delta)$/.test(name)) files.remove(name);
 
     const plan = planRepair(files, () => 7000);
     expect(plan.lostEntries).toBeGreaterThan(0);
+    expect(plan.abortedTransactions).toBe(Number(lost === "second half"));
     plan.apply();
     node = node.restarted(OPTIONS);
 
@@ -233,6 +240,37 @@ test("a restored log aborts the open transaction, and fences its producer", () =
 
   expect(() => producer.end(true)).toThrow("producerFenced");
   expect(node.texts(topic)).toEqual(["plain"]);
+});
+
+test.each(["restore", "repair"])("after a %s no file counts as clean of aborted records", (way) => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
+  const topic = node.topic("t");
+  const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
+  node.good(node.broker.configureTopics([{ name: "t", changesOf }]));
+  const producer = new SimTransactor(() => node, "p");
+  for (let i = 0; i < 70; i++) {
+    producer.write(topic, 0, [["k", "was aborted"]]);
+    producer.end(false);
+    node.produce(topic, `${i}`, { key: "k" });
+  }
+  runFor(node, 5000);
+  compact(node);
+  node.produce(topic, "damaged", { key: "k" });
+  node.produce(topic, "last", { key: "k" });
+  let { files } = node.disk;
+  expect(Object.values(readManifest(files).clean)[0]).toBeGreaterThan(0);
+
+  if (way === "restore") {
+    ({ files } = simDisk(2));
+    const restore = new Restore(files, { nodeId: "node1", randomId: () => "7".repeat(32) });
+    readParts(backupFrom(node), undefined, restore, () => undefined);
+    restore.finish();
+  } else {
+    damage(files, "damaged");
+    planRepair(files, () => 7000).apply();
+  }
+
+  expect(readManifest(files).clean).toBeUndefined();
 });
 
 test.each([4, 5])(

@@ -1,6 +1,5 @@
 // Finds the partition that a reader names, or the reason why it cannot read it here.
 
-import type { BrokerApi } from "../broker/mod.ts";
 import { HeldTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
@@ -36,14 +35,12 @@ export const failed = (error: number): Located => ({
 export class NamedTopic {
   /** Undefined if the reader may not or cannot read it here. */
   readonly held: HeldTopic | undefined;
-  readonly #broker: BrokerApi;
   readonly #error: number;
   readonly #epoch: number;
 
   constructor(call: Call, nameOrId: string | Uint8Array) {
     const { broker } = call;
     const name = typeof nameOrId === "string" ? nameOrId : topicFinder(broker)(nameOrId)?.name;
-    this.#broker = broker;
     this.#epoch = leaderEpochOf(broker);
     this.#error = errorOf(call, name);
     const isOpen = name !== undefined && this.#error === CODE.none;
@@ -58,8 +55,8 @@ export class NamedTopic {
     if (epoch > 0 && epoch < this.#epoch) return failed(CODE.fencedLeaderEpoch);
     if (topic === undefined || partition < 0 || partition >= topic.partitions)
       return failed(CODE.unknownTopicOrPartition);
-    const { startOffset, nextOffset, bytes } = this.#broker.partition(topic.id, partition);
-    const writtenOffset = this.#broker.writtenOffset(topic.id, partition);
+    const { startOffset, nextOffset, bytes } = topic.partition(partition);
+    const writtenOffset = topic.writtenOffset(partition);
     return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
   }
 }

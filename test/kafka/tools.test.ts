@@ -20,7 +20,7 @@ import {
   DESCRIBE_CLIENT_QUOTAS,
   DESCRIBE_USER_SCRAM_CREDENTIALS,
 } from "../../src/kafka/admin/security.ts";
-import { DESCRIBE_CONFIGS } from "../../src/kafka/admin/settings.ts";
+import { DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "../../src/kafka/admin/settings.ts";
 import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
 import { CODE } from "../../src/kafka/codes.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
@@ -90,6 +90,30 @@ test("no reassignment runs or names an unknown broker, and no election is needed
   expect(errorsOf(only(altered.topics).partitions)).toEqual([85, 39, 3]);
   const elected = await client.ask(ELECT_LEADERS, { topics: [{ name: "t", partitions: [0, 1] }] });
   expect(errorsOf(only(elected.topics).partitions)).toEqual([84, 3]);
+});
+
+test("a broker takes the throttles of a reassignment, and no other setting", async () => {
+  const alter = async (...settings: { name: string; operation: number; value?: string }[]) => {
+    const resources = [{ type: 4, name: "1", settings }];
+    return only((await client.ask(INCREMENTAL_ALTER_CONFIGS, { resources })).resources).error;
+  };
+  const throttles = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+  ];
+  const set = throttles.map((name) => ({ name, operation: 0, value: "1000" }));
+  expect(await alter(...set)).toBe(0);
+  expect(await alter(...throttles.map((name) => ({ name, operation: 1 })))).toBe(0);
+  expect(await alter({ ...set[0]!, value: "fast" })).toBe(CODE.invalidRequest);
+  expect(await alter(...set, { name: "num.partitions", operation: 1 })).toBe(CODE.invalidRequest);
+});
+
+test("a partition can be moved to the directory that it is in", async () => {
+  const { path } = only((await client.ask(DESCRIBE_LOG_DIRS, {})).directories);
+  const directories = [{ path, topics: [{ name: "t", partitions: [0, 1] }] }];
+  const { topics } = await client.ask(ALTER_REPLICA_LOG_DIRS, { directories });
+  expect(errorsOf(only(topics).partitions)).toEqual([0, 3]);
 });
 
 test("changes of quotas, credentials and directories get an error on a connection that stays open", async () => {

@@ -3,6 +3,7 @@
 
 import type { SettingsRequest } from "../../broker/mod.ts";
 import { succeed } from "../../lib/result.ts";
+import { FEATURE } from "../../model/features.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { catchUp, confirmLead } from "../locate.ts";
@@ -22,6 +23,7 @@ import {
   withDefault,
 } from "../wire/fields.ts";
 import { atLeader } from "./at-leader.ts";
+import { DIRECTORY } from "./records.ts";
 import { DONE, forbidden, logged, submitAll, UNKNOWN, type Verdict } from "./verdicts.ts";
 
 const NOT_RUNNING: Verdict = {
@@ -120,14 +122,15 @@ export const ALTER_PARTITION_REASSIGNMENTS = atLeader({
     if (!(await confirmLead(call))) return { mayResize, error: CODE.notController };
     const brokers = new Set(call.broker.kafkaNumbers().brokers.map(({ id }) => id));
     const factors = new Map<string, number>();
-    const shownOf = (name: string): number =>
-      Math.min(brokers.size, call.broker.topicSettings(call.broker.topic(name)?.id ?? 0).replicas);
+    const storedOf = (name: string): number =>
+      call.broker.topicSettings(call.broker.topic(name)?.id ?? 0).replicas;
+    const shownOf = (name: string): number => Math.min(brokers.size, storedOf(name));
     /** Undefined: the verdict is that of the topic's new factor. */
     const judge = (name: string, replicas: readonly number[] | null): Verdict | undefined => {
       if (replicas === null) return NOT_RUNNING;
       const { size } = brokers.intersection(new Set(replicas));
       if (size === 0 || size < replicas.length) return BAD_REPLICAS;
-      if (!mayResize) return size === shownOf(name) ? DONE : NOT_RESIZABLE;
+      if (!mayResize && size !== shownOf(name)) return NOT_RESIZABLE;
       factors.set(name, Math.max(size, factors.get(name) ?? 0));
       return undefined;
     };
@@ -136,7 +139,9 @@ export const ALTER_PARTITION_REASSIGNMENTS = atLeader({
       index,
       verdict: refusalOf(call, name, index) ?? judge(name, replicas),
     }));
-    for (const [name, size] of factors) if (size === shownOf(name)) factors.delete(name);
+    // A factor that is shown but not stored would grow with the cluster.
+    const presentOf = call.broker.featureLevel < FEATURE.exactSettings ? shownOf : storedOf;
+    for (const [name, size] of factors) if (size === presentOf(name)) factors.delete(name);
     const resized = await resize(call, factors, timeoutMs);
     return {
       mayResize,
@@ -148,7 +153,7 @@ export const ALTER_PARTITION_REASSIGNMENTS = atLeader({
   },
 });
 
-/** Refuses to move partitions to another directory: all share one log. */
+/** Confirms the directory that partitions are in, and refuses any other: all share one log. */
 export const ALTER_REPLICA_LOG_DIRS = api({
   name: "AlterReplicaLogDirs",
   key: 34,
@@ -164,12 +169,21 @@ export const ALTER_REPLICA_LOG_DIRS = api({
     throttleMs: int32,
     topics: listOf({ name: string, partitions: listOf({ index: int32, error: int16 }) }),
   }),
-  handle: async ({ directories }) => ({
-    topics: await new Pace().mapPartitions(
-      directories.flatMap(({ topics }) => topics),
-      (_, index) => ({ index, error: CODE.policyViolation }),
-    ),
-  }),
+  handle: async ({ directories }, call) => {
+    await catchUp(call);
+    const pace = new Pace();
+    const topicsIn = (isPresent: boolean) =>
+      directories.flatMap(({ path, topics }) => ((path === DIRECTORY) === isPresent ? topics : []));
+    const staying = await pace.mapPartitions(topicsIn(true), (name, index) => ({
+      index,
+      ...(refusalOf(call, name, index) ?? DONE),
+    }));
+    const moving = await pace.mapPartitions(topicsIn(false), (_, index) => ({
+      index,
+      error: CODE.policyViolation,
+    }));
+    return { topics: [...staying, ...moving] };
+  },
 });
 
 /** Tells that no election is needed. Like Kafka, it lists no such partitions if the request names none. */

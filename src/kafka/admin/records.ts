@@ -25,7 +25,7 @@ import { commitMs } from "./verdicts.ts";
 /** The offset in DeleteRecords that stands for the end of the partition. */
 const AT_END = -1;
 /** The name of a node's one directory. Clients do not learn its path. */
-const DIRECTORY = "/ayder";
+export const DIRECTORY = "/ayder";
 
 async function deleteBefore(
   call: Call,

@@ -4,8 +4,9 @@
 import type { SettingsRequest } from "../../broker/mod.ts";
 import { fail, succeed } from "../../lib/result.ts";
 import { cutText, invalidParameter } from "../../model/invalid-parameter.ts";
+import { rightRefusal } from "../../serving/mod.ts";
 import { type SettingChanges, TOPIC_SETTINGS } from "../../topics/mod.ts";
-import { api, type Call } from "../api.ts";
+import { api, type Call, denial } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { catchUp } from "../locate.ts";
 import { Pace } from "../steps.ts";
@@ -28,6 +29,7 @@ import { atLeader } from "./at-leader.ts";
 import { nodeSettings, type Shown, shownSettings } from "./shown-settings.ts";
 import {
   changeCheck,
+  DONE,
   forbidden,
   logged,
   REPEATED,
@@ -136,6 +138,21 @@ export function changesOf(settings: readonly Given[]): SettingChanges | undefine
   return changes.size === settings.length ? changes : undefined;
 }
 
+/** The settings of brokers that `kafka-reassign-partitions` sets and deletes. */
+const THROTTLES: ReadonlySet<string> = new Set([
+  "leader.replication.throttled.rate",
+  "follower.replication.throttled.rate",
+  "replica.alter.log.dirs.io.max.bytes.per.second",
+]);
+
+/** Accepts throttles without storing them: a reassignment moves nothing that they could slow. */
+function throttle(call: Call, settings: readonly Given[]): Verdict {
+  if (!settings.every(({ value }) => /^\d*$/.test(value ?? "")))
+    return { error: CODE.invalidRequest, message: "A throttle must be a whole number" };
+  const refusal = denial(call, rightRefusal(call.grant, "full"));
+  return refusal ? { error: CODE.clusterAuthorizationFailed, message: refusal.message } : DONE;
+}
+
 /** Changes the settings of the topics of a request. */
 async function alter<Setting extends Given>(
   call: Call,
@@ -157,6 +174,8 @@ async function alter<Setting extends Given>(
     name,
     settings,
   }: (typeof resources)[number]): SettingsRequest | Verdict => {
+    const areThrottles = settings.length > 0 && settings.every((one) => THROTTLES.has(one.name));
+    if (type === RESOURCE.broker && areThrottles) return throttle(call, settings);
     if (type !== RESOURCE.topic)
       return { error: CODE.invalidRequest, message: "Only the settings of topics can be changed" };
     const topic = call.broker.topic(name);

@@ -88,7 +88,7 @@ export interface BrokerTuning {
   readonly sessionScanMs: number;
   /** Milliseconds for which the first rebalance of a group waits after each new member, so that one rebalance serves them all. */
   readonly firstRebalanceMs: number;
-  /** Milliseconds between the heartbeats of a member of the consumer protocol: usually, and until it has reached its target. */
+  /** Milliseconds between the heartbeats of a member of the consumer protocol: usually, and for Java until it has reached its target. */
   readonly consumerBeatMs: number;
   readonly consumerHurriedBeatMs: number;
   /** Such a group pauses for a millisecond per this many subscriptions and partitions before it computes targets again. */

@@ -4,6 +4,7 @@ import { FEATURE } from "../model/features.ts";
 import { type Api, api, type ConnectionCall } from "./api.ts";
 import { APIS } from "./apis.ts";
 import { CODE } from "./codes.ts";
+import { noteSoftware } from "./groups/consumers.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "./session.ts";
 import { Dismissed } from "./stats.ts";
 import { int16, int32, int64, listOf, since, string, struct, withTags } from "./wire/fields.ts";
@@ -42,16 +43,20 @@ const API_VERSIONS = api({
       finalized: listOf({ name: string, to: int16, from: int16 }),
     },
   ),
-  handle: (_, { broker: { featureLevel } }) => ({
-    apis: offered(),
-    supported: FEATURES.map(({ name, version }) => ({ name, from: 1, to: version })),
-    featuresEpoch: featureLevel,
-    finalized: FEATURES.filter(({ level }) => level <= featureLevel).map(({ name, version }) => ({
-      name,
-      from: version,
-      to: version,
-    })),
-  }),
+  handle({ software }, call) {
+    noteSoftware(call, software);
+    const { featureLevel } = call.broker;
+    return {
+      apis: offered(),
+      supported: FEATURES.map(({ name, version }) => ({ name, from: 1, to: version })),
+      featuresEpoch: featureLevel,
+      finalized: FEATURES.filter(({ level }) => level <= featureLevel).map(({ name, version }) => ({
+        name,
+        from: version,
+        to: version,
+      })),
+    };
+  },
 });
 
 /** Every request that the listener takes. */

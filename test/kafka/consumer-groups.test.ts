@@ -9,6 +9,7 @@ import {
 import { DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from "../../src/kafka/groups/directory.ts";
 import { JOIN_GROUP } from "../../src/kafka/groups/membership.ts";
 import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
+import { ALL_APIS } from "../../src/kafka/protocol.ts";
 import { INIT_PRODUCER_ID, TXN_OFFSET_COMMIT } from "../../src/kafka/transactions.ts";
 import type { Given, ValueOf } from "../../src/kafka/wire/fields.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
@@ -55,10 +56,19 @@ const partitionsOf = ({ assignment }: Awaited<ReturnType<typeof join>>) =>
   assignment?.topics.flatMap(({ partitions }) => partitions);
 const described = async (group: string) =>
   only((await client.ask(CONSUMER_GROUP_DESCRIBE, { groups: [group] })).groups);
-const POSITION = [{ name: "t", partitions: [{ partition: 0, nextOffset: 1 }] }];
+const at = (...all: number[]) => [
+  { name: "t", partitions: all.map((partition) => ({ partition, nextOffset: 1 })) },
+];
+const POSITION = at(0);
 
-async function commit(group: string, memberId: string, generation: number, version?: number) {
-  const request = { group, memberId, generation, topics: POSITION };
+async function commit(
+  group: string,
+  memberId: string,
+  generation: number,
+  partition = 0,
+  version?: number,
+) {
+  const request = { group, memberId, generation, topics: at(partition) };
   return only(only((await client.ask(OFFSET_COMMIT, request, version)).topics).partitions).error;
 }
 
@@ -82,22 +92,22 @@ test("a partition moves once its owner has given it up, also across a kill, and 
   expect(partitionsOf(await beat("g", "b", second.epoch))).toEqual([1]);
   expect(await described("g")).toMatchObject({ state: "Stable", assignor: "uniform" });
 
-  expect(await commit("g", "a", first.epoch)).toBe(CODE.staleMemberEpoch);
-  expect(await commit("g", "a", first.epoch, 8)).toBe(CODE.illegalGeneration);
+  expect(await commit("g", "a", first.epoch)).toBe(CODE.none);
+  expect(await commit("g", "a", first.epoch, 1)).toBe(CODE.staleMemberEpoch);
+  expect(await commit("g", "a", first.epoch, 1, 8)).toBe(CODE.illegalGeneration);
   expect(await commit("g", "", -1)).toBe(CODE.unknownMemberId);
   const old = { group: "g", memberId: "a", generation: first.epoch };
   expect(only((await client.ask(OFFSET_FETCH, { groups: [old] })).groups).error).toBe(
     CODE.staleMemberEpoch,
   );
   const { producerId, epoch } = await client.ask(INIT_PRODUCER_ID, { id: "x", timeoutMs: 60_000 });
-  const staged = await client.ask(TXN_OFFSET_COMMIT, {
-    ...old,
-    id: "x",
-    producerId,
-    epoch,
-    topics: POSITION,
-  });
-  expect(only(only(staged.topics).partitions).error).toBe(CODE.illegalGeneration);
+  const stage = async (...partitions: number[]) => {
+    const request = { ...old, id: "x", producerId, epoch, topics: at(...partitions) };
+    const { topics } = await client.ask(TXN_OFFSET_COMMIT, request);
+    return only(topics).partitions.map(({ error }) => error);
+  };
+  expect(await stage(0, 1)).toEqual([CODE.illegalGeneration, CODE.illegalGeneration]);
+  expect(await stage(0)).toEqual([CODE.none]);
   expect((await beat("g", "a", second.epoch + 1)).error).toBe(CODE.fencedMemberEpoch);
   expect((await beat("g", "c", 1)).error).toBe(CODE.unknownMemberId);
 });
@@ -126,6 +136,37 @@ test("such a report stands if the member sends no other", async () => {
   expect(partitionsOf(await beat("only-report", "b", other.epoch))).toEqual([1]);
 });
 
+test("a full heartbeat frees a partition at once only if the member has reported it before", async () => {
+  for (const hasReported of [false, true]) {
+    const group = `full-${hasReported}`;
+    const { epoch, assignment } = await join(group, "a");
+    if (hasReported) await beat(group, "a", epoch, { owned: assignment!.topics });
+    const other = await join(group, "b");
+    expect(partitionsOf(await beat(group, "a", epoch))).toEqual([0]);
+    // librdkafka sends this after an error, also while its application is still taking up both partitions.
+    await beat(group, "a", epoch, { ...JOINING, epoch });
+    expect(partitionsOf(await beat(group, "b", other.epoch)) ?? []).toEqual(hasReported ? [1] : []);
+  }
+});
+
+test("a member is not removed while its report is in doubt", async () => {
+  const { epoch } = await join("doubted", "a", { rebalanceMs: 0 });
+  await join("doubted", "b");
+  await beat("doubted", "a", epoch, { owned: [] });
+  expect((await described("doubted")).members).toHaveLength(2);
+});
+
+test.each([
+  ["apache-kafka-java", 250],
+  ["librdkafka", 3000],
+  ["confluent-kafka-python", 3000],
+])("a member of %s that waits for partitions gets an interval of %d ms", async (software, ms) => {
+  using own = await KafkaClient.connect(await kafkaPort(node));
+  await own.ask(ALL_APIS.find(({ name }) => name === "ApiVersions")!, { software });
+  expect((await join(software, "a", {}, own)).intervalMs).toBe(3000);
+  expect((await join(software, "b", {}, own)).intervalMs).toBe(ms);
+});
+
 test("a member that does not give a partition up in time is removed", async () => {
   const slow = await join("slow", "a", { rebalanceMs: 0 });
   const { epoch } = await join("slow", "b");
@@ -152,7 +193,7 @@ test("a static member that has left during a revocation cannot commit with its e
   await beat("away", "a", -2, fields);
   expect(partitionsOf(await beat("away", "b", other.epoch))).toEqual([1]);
   const back = await join("away", "a", fields);
-  expect(await commit("away", "a", epoch)).toBe(CODE.staleMemberEpoch);
+  expect(await commit("away", "a", epoch, 1)).toBe(CODE.staleMemberEpoch);
   expect(await commit("away", "a", back.epoch)).toBe(CODE.none);
 });
 
@@ -187,6 +228,21 @@ test("a pattern matches the topics that the token covers, as they come and go", 
   expect((await described("closed")).members).toMatchObject([{ memberId: "a" }]);
   const { groups } = await shop.ask(CONSUMER_GROUP_DESCRIBE, { groups: ["closed"] });
   expect(only(groups).members).toMatchObject([{ memberId: "b" }]);
+});
+
+test("a pattern follows the member's rights as they widen and narrow", async () => {
+  using shop = await KafkaClient.connect(await kafkaPort(node), { token: TOKEN });
+  for (const name of ["shop.x", "other.x"]) await createTopic(node.url, name, 1);
+  let { epoch } = await join("rights", "a", { names: [], pattern: ".*x" }, shop);
+  const targets = async (through: KafkaClient) => {
+    ({ epoch } = await beat("rights", "a", epoch, { owned: [] }, through));
+    const { groups } = await client.ask(CONSUMER_GROUP_DESCRIBE, { groups: ["rights"] });
+    return only(only(groups).members).target.topics.map(({ name }) => name);
+  };
+  for (const _ of [1, 2]) {
+    expect(await targets(shop)).toEqual(["shop.x"]);
+    expect(await targets(client)).toEqual(["shop.x", "other.x"]);
+  }
 });
 
 test("a new topic is shared at once among the members whose pattern and token cover it", async () => {

@@ -8,6 +8,7 @@ import { decodeText, encodeText } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/checksum.ts";
 import { fail, type Result, succeed } from "../../lib/result.ts";
 import { GROUP_KIND } from "../../model/group-rows.ts";
+import { hasName } from "../../model/scopes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { ASSIGNORS, type AssignorName } from "./assignors.ts";
 import { type ClassicTuning, classicHead } from "./classic-group.ts";
@@ -33,6 +34,7 @@ import {
   EPOCH,
   holdingAfter,
   isHoldingRow,
+  mayCommit,
   namedPartitions,
   numberedPartitions,
   type Statement,
@@ -42,9 +44,10 @@ import {
   assignedTopics,
   CONSUMER_TYPE,
   encodeAssignment,
+  type NamedPartitions,
   ownedTopics,
 } from "./consumer-protocol.ts";
-import { ConsumerRoster, type Member } from "./consumer-roster.ts";
+import { ConsumerRoster, isDoubted, type Member } from "./consumer-roster.ts";
 import type { GroupImage, LoadedGroup, MemberImage } from "./group-store.ts";
 import type { Account } from "./group-totals.ts";
 import {
@@ -264,17 +267,16 @@ export class ConsumerGroup {
     Object.assign(member, { searchedId, allowance });
     this.#unaware.delete(member.memberId);
     if (old !== undefined && member !== old) this.#shareMatches(member, old, nowMs);
-    // A client sends all fields after an error, so it may have missed an answer. A doubted report is then only repeated.
+    // A client sends all fields after an error, so it may have missed an answer.
     const isFull = beat.rebalanceMs !== undefined && owned !== undefined;
-    const { disownedEpoch, revoking } = member.holding;
-    const isRepeated = isFull && disownedEpoch === beat.epoch && owned.isDisjointFrom(revoking);
-    if (!this.#advance(member, isRepeated ? undefined : owned, beat.epoch, nowMs))
+    if (!this.#advance(member, owned, beat.epoch, nowMs, isFull))
       return fail("groupMaxSizeReached");
     const { epoch, assigned } = member.holding;
     const mustTell = isFull || epoch !== beat.epoch || !member.isTold;
     member.isTold = true;
     const { consumerBeatMs, consumerHurriedBeatMs } = this.#tuning;
-    const beatMs = this.#isSettled(member) && !isSearching ? consumerBeatMs : consumerHurriedBeatMs;
+    const isHurried = beat.mayHurry && (isSearching || !this.#isSettled(member));
+    const beatMs = isHurried ? consumerHurriedBeatMs : consumerBeatMs;
     return succeed({
       epoch,
       intervalMs: Math.min(beatMs, Math.floor(beat.sessionMs / 3)),
@@ -306,18 +308,17 @@ export class ConsumerGroup {
   }
 
   /** The statement after a heartbeat, whose pattern is tested on some more topics. */
-  #search(beat: Beat, old: Member | undefined, { covers, isTaken }: Allowance) {
+  #search(beat: Beat, old: Member | undefined, { scope, isTaken }: Allowance) {
     const stated = statementAfter(beat, old?.statement);
     if (stated.pattern === "") return { statement: stated, searchedId: 0, isSearching: false };
-    const lastId = stated.pattern === old?.statement.pattern ? old.searchedId : 0;
-    // A client repeats its pattern on a new connection, whose token may cover more. A finished search begins again then.
-    const isRepeated = beat.pattern !== undefined && this.#catalog.after(lastId).length === 0;
-    const fromId = isRepeated ? 0 : lastId;
+    // The search has passed over matches that the member's earlier rights did not cover.
+    const isSame = stated.pattern === old?.statement.pattern && scope === old.allowance?.scope;
+    const fromId = isSame ? old.searchedId : 0;
     const topics = this.#catalog.after(fromId);
     const { found, tested } = searchTopics(stated.pattern, topics, this.#tuning.patternStepsMax);
     const known = [...stated.matched, ...(stated.awaited ?? []), ...found.map(({ name }) => name)];
     const names = [...new Set(known)]
-      .filter((name) => this.#catalog.byName(name) !== undefined && covers(name))
+      .filter((name) => this.#catalog.byName(name) !== undefined && hasName(scope, name))
       .sort();
     const { matched = [], awaited } = Object.groupBy(names, (name) =>
       isTaken(name) ? "awaited" : "matched",
@@ -344,7 +345,8 @@ export class ConsumerGroup {
         continue;
       }
       const added = found.filter(
-        (name) => !other.topics.has(name) && other.allowance?.covers(name),
+        (name) =>
+          !other.topics.has(name) && other.allowance && hasName(other.allowance.scope, name),
       );
       const statement = {
         ...other.statement,
@@ -368,11 +370,17 @@ export class ConsumerGroup {
   }
 
   /** Renews a member's session, and takes it towards its target. False: it was removed, because its target is too large. */
-  #advance(member: Member, owned: PartitionSet | undefined, known: number, nowMs: number): boolean {
+  #advance(
+    member: Member,
+    owned: PartitionSet | undefined,
+    known: number,
+    nowMs: number,
+    isFull = false,
+  ): boolean {
     this.#renew(member, nowMs);
     this.#assign(nowMs);
     if (this.#roster.find({ ...member, instanceId: undefined }) === undefined) return false;
-    this.#roster.reconcile(member, owned, { target: this.#head.targetEpoch, known }, nowMs);
+    this.#roster.reconcile(member, owned, { target: this.#head.targetEpoch, known }, nowMs, isFull);
     return true;
   }
 
@@ -502,16 +510,19 @@ export class ConsumerGroup {
     return succeed(member);
   }
 
-  /** Why a member may not commit or read offsets. Its epoch can rise while a commit is on its way, which alone does not fence it. */
-  commitError(caller: Caller): GroupError | undefined {
+  /**
+   * Why a member may not commit or read offsets. Its epoch can rise while a commit is on its way, which fences it only for
+   * partitions that it has lost. @param committed Those of a commit.
+   */
+  commitError(caller: Caller, committed: readonly NamedPartitions[] = []): GroupError | undefined {
     const member = this.#roster.find({ ...caller, instanceId: undefined });
     if (member === undefined)
       return this.#roster.find(caller) ? "fencedInstanceId" : "unknownMemberId";
-    const { epoch, keptEpoch, isAway } = member.holding;
-    const { generation } = caller;
-    if (!isAway && generation <= epoch && generation >= Math.min(epoch, keptEpoch))
-      return undefined;
-    return member.statement.classic ? "illegalGeneration" : "staleMemberEpoch";
+    const { holding, statement } = member;
+    const isByPartition = caller.generation < holding.epoch && statement.classic === undefined;
+    const partitions = numberedPartitions(isByPartition ? committed : [], this.#catalog);
+    if (mayCommit(holding, caller.generation, partitions)) return undefined;
+    return statement.classic ? "illegalGeneration" : "staleMemberEpoch";
   }
 
   /** As `ClassicGroup.leave`. */
@@ -524,10 +535,11 @@ export class ConsumerGroup {
     return undefined;
   }
 
-  /** Removes the members whose time is up. */
+  /** Removes the members whose time is up. One whose report is doubted may have done all that it must. */
   tick(nowMs: number): void {
     for (const member of this.#roster.all())
-      if (Math.min(member.deadlineMs, member.dueMs) <= nowMs) this.#expel(member);
+      if (Math.min(member.deadlineMs, isDoubted(member) ? Infinity : member.dueMs) <= nowMs)
+        this.#expel(member);
   }
 
   /** Forgets all members. */

@@ -5,6 +5,7 @@
 //   holding     255 u8 | JSON
 
 import { ByteWriter, decodeText, encodeText, viewOf } from "../../lib/bytes.ts";
+import type { Scope } from "../../model/scopes.ts";
 import type { AssignorName } from "./assignors.ts";
 import { type Profile, profileOf } from "./classic-member.ts";
 import type { Identity } from "./classic-protocol.ts";
@@ -14,6 +15,7 @@ import {
   type Catalog,
   NO_PARTITIONS,
   type PartitionSet,
+  partitionKey,
   partitionSetOf,
   type TopicPartitions,
 } from "./partition-sets.ts";
@@ -29,6 +31,8 @@ export interface Beat extends Identity {
   readonly clientHost: string;
   /** Set by the node, not by the client. */
   readonly sessionMs: number;
+  /** Whether its client is known to bear a short interval. librdkafka makes the interval the timeout of its next heartbeat. */
+  readonly mayHurry?: boolean;
   readonly rackId?: string | undefined;
   /** How long the member may take to give partitions up. */
   readonly rebalanceMs?: number | undefined;
@@ -51,8 +55,8 @@ export interface Beaten {
 export interface Allowance {
   /** Whether the node takes another member. */
   readonly hasRoom: boolean;
-  /** Whether the member's token covers a topic. */
-  covers(topic: string): boolean;
+  /** The topics that the member may consume now. */
+  readonly scope: Scope;
   /** Whether a work queue or other members use the group's name in a topic at present. */
   isTaken(topic: string): boolean;
 }
@@ -83,6 +87,8 @@ export interface Holding {
   readonly knownEpoch: number;
   /** It has given up no partition since this epoch, so its commits with that epoch or a later one are valid. */
   readonly keptEpoch: number;
+  /** The partitions that it has owned since before `keptEpoch`, each with the first epoch that is valid for it (KIP-1251). */
+  readonly keptSince: ReadonlyMap<number, number>;
   /** While it stays in this epoch, its last report had none of `revoking`, but may have crossed their assignment. */
   readonly disownedEpoch?: number | undefined;
   /** A static member that has left, and whose partitions wait for its return. */
@@ -97,19 +103,31 @@ export const NO_HOLDING: Holding = {
   epoch: 0,
   knownEpoch: 0,
   keptEpoch: 0,
+  keptSince: new Map(),
   isAway: false,
   assigned: NO_PARTITIONS,
   revoking: NO_PARTITIONS,
   target: NO_PARTITIONS,
 };
 
-/** A holding after a change. However a member loses a partition, its epoch so far is fenced once it has a later one. */
+/** A holding after a change. However a member loses a partition, its epoch so far is fenced for that partition once it has a later one. */
 export function holdingAfter(old: Holding, change: Partial<Holding>): Holding {
   const next = { ...old, ...change };
-  const hasKept =
-    old.revoking.isSubsetOf(next.revoking) &&
-    old.assigned.difference(next.assigned).isSubsetOf(next.revoking);
-  return hasKept ? next : { ...next, keptEpoch: old.epoch + 1 };
+  const lost = old.assigned.difference(next.assigned).union(old.revoking).difference(next.revoking);
+  if (lost.size === 0) return next;
+  const keptSince = new Map<number, number>();
+  for (const key of old.assigned.union(old.revoking).difference(lost))
+    keptSince.set(key, old.keptSince.get(key) ?? old.keptEpoch);
+  return { ...next, keptEpoch: old.epoch + 1, keptSince };
+}
+
+/** Whether a member may commit with an epoch. Without partitions, the epoch must be valid for all. */
+export function mayCommit(holding: Holding, given: number, partitions: PartitionSet): boolean {
+  const { epoch, keptEpoch, keptSince, isAway } = holding;
+  if (isAway || given > epoch) return false;
+  if (given >= Math.min(epoch, keptEpoch)) return true;
+  const isKept = (key: number): boolean => given >= (keptSince.get(key) ?? Infinity);
+  return partitions.size > 0 && partitions.values().every(isKept);
 }
 
 const HOLDING_MARK = 255;
@@ -166,20 +184,39 @@ export const decodeStatement = (row: Uint8Array, group: string, memberId: string
     ? classicStatement(profileOf(row, group, memberId))
     : JSON.parse(decodeText(row.subarray(4)));
 
+/**
+ * Owned partitions with their epochs of `keptSince`, or 0. A leader of version 0.4.0 drops the epochs when it rewrites the row. It
+ * would copy a field of their own, although it does not keep them up to date.
+ */
+type StoredPartitions = readonly [...TopicPartitions, epochs?: readonly number[]];
+
 /** The stored form of a holding. */
-export const encodeHolding = (holding: Holding): Uint8Array =>
-  marked([HOLDING_MARK], {
+export function encodeHolding({ keptSince, ...holding }: Holding): Uint8Array {
+  const stored = (set: PartitionSet): readonly StoredPartitions[] =>
+    byTopic(set).map(([id, partitions]) =>
+      keptSince.size === 0
+        ? [id, partitions]
+        : [id, partitions, partitions.map((one) => keptSince.get(partitionKey(id, one)) ?? 0)],
+    );
+  return marked([HOLDING_MARK], {
     ...holding,
-    assigned: byTopic(holding.assigned),
-    revoking: byTopic(holding.revoking),
+    assigned: stored(holding.assigned),
+    revoking: stored(holding.revoking),
     target: byTopic(holding.target),
   });
+}
 
 /** The reverse of `encodeHolding`. */
 export function decodeHolding(row: Uint8Array): Holding {
   const stored = JSON.parse(decodeText(row.subarray(1)));
+  const owned: readonly StoredPartitions[] = [...stored.assigned, ...stored.revoking];
+  const keptSince = new Map<number, number>();
+  for (const [id, partitions, epochs = []] of owned)
+    for (const [i, epoch] of epochs.entries())
+      if (epoch > 0) keptSince.set(partitionKey(id, partitions[i] ?? 0), epoch);
   return {
     ...stored,
+    keptSince,
     assigned: partitionSetOf(stored.assigned),
     revoking: partitionSetOf(stored.revoking),
     target: partitionSetOf(stored.target),

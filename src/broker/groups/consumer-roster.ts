@@ -34,6 +34,8 @@ export interface Member {
   dueMs: number;
   /** When its doubted report stands. */
   doubtEndMs?: number | undefined;
+  /** Whether it has reported all its partitions to this leader since it last got one. */
+  hasTakenUp: boolean;
   /** Whether this leader has sent it its present assignment. */
   isTold: boolean;
   /** The id of the last topic that its pattern was tested on. */
@@ -59,8 +61,16 @@ const topicsOf = ({ names, matched }: Statement): ReadonlySet<string> =>
 const statedBytes = (row: Uint8Array, topics: ReadonlySet<string>): number =>
   MEMBER_FIXED_BYTES + 2 * row.length + ITEM_FIXED_BYTES * topics.size;
 
-const heldBytes = ({ holding: { assigned, revoking, target }, holdingRow }: Member): number =>
-  holdingRow.length + ITEM_FIXED_BYTES * (assigned.size + revoking.size + target.size);
+const heldBytes = ({
+  holding: { assigned, revoking, target, keptSince },
+  holdingRow,
+}: Member): number =>
+  holdingRow.length +
+  ITEM_FIXED_BYTES * (assigned.size + revoking.size + target.size + keptSince.size);
+
+/** Whether a member has reported that it owns none of the partitions that it must give up, and is not believed yet. */
+export const isDoubted = ({ holding: { revoking, epoch, disownedEpoch } }: Member): boolean =>
+  revoking.size > 0 && disownedEpoch === epoch;
 
 /** The members of a group. */
 export class ConsumerRoster {
@@ -133,6 +143,7 @@ export class ConsumerRoster {
       holdingRow: encodeHolding(NO_HOLDING),
       deadlineMs: 0,
       dueMs: Infinity,
+      hasTakenUp: false,
       isTold: false,
       searchedId: 0,
       ...old,
@@ -160,6 +171,11 @@ export class ConsumerRoster {
     this.#own(seat, -1);
     seat.holding = holdingAfter(seat.holding, change);
     seat.holdingRow = encodeHolding(seat.holding);
+    // `fits` leaves no room for the epochs of partitions. Without them, more commits are stale.
+    if (seat.holdingRow.length > this.#tuning.memberBytesMax) {
+      seat.holding = { ...seat.holding, keptSince: NO_HOLDING.keptSince };
+      seat.holdingRow = encodeHolding(seat.holding);
+    }
     this.#own(seat, 1);
   }
 
@@ -168,15 +184,18 @@ export class ConsumerRoster {
    *
    * A report can cross an assignment, which the client then takes up, so only one that follows the revocation frees a partition.
    * Java always sends that. librdkafka does not if its partitions stay the same, so its earlier report stands after a while.
-   * @param owned What it reports to own. Undefined: it does not say.
+   * @param reported What it reports to own. Undefined: it does not say.
    * @param epochs That of the targets, and the one that the member has sent.
+   * @param isFull Whether the report is part of a heartbeat with all fields, which a client sends after an error.
    */
   reconcile(
     member: Member,
-    owned: PartitionSet | undefined,
+    reported: PartitionSet | undefined,
     epochs: { readonly target: number; readonly known: number },
     nowMs: number,
+    isFull = false,
   ): void {
+    const owned = this.#credible(member, reported, isFull && epochs.known !== EPOCH.join);
     const { assigned, revoking, target, epoch, disownedEpoch } = member.holding;
     if (
       revoking.size > 0 &&
@@ -195,6 +214,7 @@ export class ConsumerRoster {
       : kept.union(this.free(target)).union(revoking.intersection(target));
     member.dueMs = isRevoking ? nowMs + member.statement.rebalanceMs : Infinity;
     member.doubtEndMs = undefined;
+    member.hasTakenUp &&= next.isSubsetOf(assigned);
     member.isTold &&= areSame(next, assigned);
     if (epoch === epochs.target && revoking.size === 0 && areSame(next, assigned)) return;
     this.hold(member, {
@@ -206,11 +226,27 @@ export class ConsumerRoster {
     });
   }
 
+  /** Takes note of a report. Undefined: it is doubted, because a full heartbeat repeats the last one even while the client takes up more. */
+  #credible(
+    member: Member,
+    owned: PartitionSet | undefined,
+    isFull: boolean,
+  ): PartitionSet | undefined {
+    if (owned === undefined) return undefined;
+    const { assigned, revoking, epoch } = member.holding;
+    member.hasTakenUp ||= assigned.isSubsetOf(owned) && revoking.isSubsetOf(owned);
+    if (!isFull || revoking.size === 0 || !owned.isDisjointFrom(revoking)) return owned;
+    if (isDoubted(member)) return undefined;
+    if (member.hasTakenUp) return owned;
+    this.hold(member, { disownedEpoch: epoch });
+    member.doubtEndMs = undefined;
+    return undefined;
+  }
+
   /** Whether a doubted report has stayed uncorrected for long enough, counted from the member's next heartbeat: it may have missed the revocation. */
   #isBelieved(member: Member, nowMs: number): boolean {
-    const { holding, statement } = member;
-    if (holding.disownedEpoch !== holding.epoch) return false;
-    member.doubtEndMs ??= nowMs + Math.min(this.#tuning.consumerBeatMs, statement.rebalanceMs / 2);
+    if (!isDoubted(member)) return false;
+    member.doubtEndMs ??= nowMs + this.#tuning.consumerBeatMs;
     return nowMs >= member.doubtEndMs;
   }
 

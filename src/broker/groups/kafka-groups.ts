@@ -235,7 +235,7 @@ export class KafkaGroups {
     const isKnown = beat.epoch !== EPOCH.join || kafka.group(group)?.has(beat);
     const allowance = {
       hasRoom: members.hasRoom(kafka.scopeOf(group), isKnown),
-      covers: (name: string): boolean => hasName(scope, name),
+      scope,
       isTaken,
     };
     return this.#onceStored(group, (answer) => {
@@ -319,10 +319,17 @@ export class KafkaGroups {
    * Returns why a caller may not commit; undefined when it may. Call it in the turn that adds the positions to the log. A client
    * that assigns partitions itself has no generation, and may commit while the group has no members.
    */
-  fence(caller: Caller): GroupError | undefined {
+  fence(caller: Caller, places: readonly Place[]): GroupError | undefined {
     if (caller.generation < 0 && !this.#hasMembers(caller.group))
       return this.#gate(caller.group, true);
-    return this.#ask(caller.group, (group) => group.commitError(caller, this.#nowMs));
+    return this.#ask(caller.group, (group) =>
+      group.type === "consumer"
+        ? group.commitError(
+            caller,
+            places.map(({ topic, partition }) => ({ topic, partitions: [partition] })),
+          )
+        : group.commitError(caller, this.#nowMs),
+    );
   }
 
   #hasMembers(name: string): boolean {
@@ -371,7 +378,7 @@ export class KafkaGroups {
   commit(caller: Caller, positions: readonly Position[]): Outcome<Errors> {
     const { commits, replica, store } = this.#parts;
     const group = plainOf(caller.group);
-    const error = this.fence(caller);
+    const error = this.fence(caller, positions);
     // Unless groups are stored, a change of leader forgets them. Their members must join again, not give up.
     if (error === "unknownMemberId" && store.isOn && !this.#exists(caller.group))
       return refused("groupIdNotFound");

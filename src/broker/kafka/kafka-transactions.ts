@@ -306,7 +306,7 @@ export class KafkaTransactions {
       if (running === undefined && !this.#staged.has(sender.id)) return succeed([]);
       // Before version 3 the request names no member, and only the transactional id fences.
       const isMember = caller.generation >= 0 || caller.memberId !== "";
-      const error = isMember ? groups.fence(caller) : undefined;
+      const error = isMember ? groups.fence(caller, positions) : undefined;
       // Producers know only the classic protocol's error for an old epoch.
       if (error === "staleMemberEpoch") return fail("illegalGeneration");
       // A member that waits for its assignment may still end the transaction of its last one.

@@ -9,7 +9,8 @@ import {
   type TopicPartitions,
 } from "../../broker/mod.ts";
 import { limits } from "../../config/mod.ts";
-import { api, type Call, denial } from "../api.ts";
+import { atLeader } from "../admin/at-leader.ts";
+import { api, type Call, type ConnectionCall, denial } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { topicIdOf } from "../topics.ts";
 import {
@@ -90,8 +91,64 @@ const numbered = ({ broker }: Call, topics: ValueOf<typeof partitionsById>): Top
     return Buffer.compare(topicId, topicIdOf(broker, number)) === 0 ? [[number, partitions]] : [];
   });
 
-/** Joins a group, stays in it or leaves it. The reply has the member's partitions. */
-export const CONSUMER_GROUP_HEARTBEAT = api({
+/** The connections of clients that wait for a reply to a heartbeat however short the interval is. */
+const patient = new WeakSet<AbortSignal>();
+
+/** Notes the library that a client has named. Applications rename librdkafka, so only Java's name is relied on. */
+export function noteSoftware({ signal }: Call, software: string): void {
+  if (software === "apache-kafka-java") patient.add(signal);
+}
+
+async function beatHere(request: ValueOf<typeof heartbeat>, call: Call) {
+  const gate = gateOf(call, "consume", request.group);
+  if (gate !== undefined) return { error: codeOfGroup(gate) };
+  const flaw = flawOf(request, call.version);
+  if (flaw !== undefined) return { error: CODE.invalidRequest, message: flaw };
+  const { assignor, rebalanceMs, owned } = request;
+  // librdkafka sends such a join when it subscribes during its leave. This error makes it join properly; Kafka's would end it.
+  if (request.epoch === EPOCH.join && (rebalanceMs < 0 || owned?.length !== 0))
+    return {
+      error: CODE.unknownMemberId,
+      message: "A member must join with a rebalance timeout and an empty list of partitions",
+    };
+  if (assignor !== null && !isAssignor(assignor))
+    return { error: CODE.unsupportedAssignor, message: "The assignors are uniform and range" };
+  const memberId = request.memberId || crypto.randomUUID();
+  const beat = {
+    group: request.group,
+    memberId,
+    epoch: request.epoch,
+    instanceId: request.instanceId ?? undefined,
+    rackId: request.rackId ?? undefined,
+    clientId: call.clientId,
+    clientHost: call.clientHost,
+    sessionMs: call.serving.config.kafka?.consumerSessionMs ?? limits.CONSUMER_SESSION_MS_DEFAULT,
+    mayHurry: patient.has(call.signal),
+    rebalanceMs: rebalanceMs < 0 ? undefined : rebalanceMs,
+    names: request.names ?? undefined,
+    pattern: request.pattern ?? undefined,
+    assignor: assignor ?? undefined,
+    owned: owned === null ? undefined : numbered(call, owned),
+  };
+  const answer = await inTime(
+    call,
+    call.broker.kafkaGroups.beat(beat, groupUserOf(call, rightOf(call, request.group))),
+  );
+  if (!answer.ok) {
+    // Consumers give up after a timeout in the reply, and look for the coordinator again after this error.
+    if (answer.error === "requestTimedOut") return { error: CODE.coordinatorNotAvailable };
+    if (answer.error.endsWith("AuthorizationFailed")) denial(call, uncovered(request.group));
+    return { error: codeOfGroup(answer.error), message: MESSAGES[answer.error] };
+  }
+  const { epoch, intervalMs, assignment } = answer.value;
+  const topics = assignment?.map(([id, partitions]) => ({
+    topicId: topicIdOf(call.broker, id),
+    partitions,
+  }));
+  return { memberId, epoch, intervalMs, assignment: topics && { topics } };
+}
+
+const HEARTBEAT = {
   name: "ConsumerGroupHeartbeat",
   key: 68,
   versions: [0, 1],
@@ -106,53 +163,21 @@ export const CONSUMER_GROUP_HEARTBEAT = api({
     intervalMs: int32,
     assignment: optional(struct({ topics: partitionsById })),
   }),
-  async handle(request, call) {
-    const gate = gateOf(call, "consume", request.group);
-    if (gate !== undefined) return { error: codeOfGroup(gate) };
-    const flaw = flawOf(request, call.version);
-    if (flaw !== undefined) return { error: CODE.invalidRequest, message: flaw };
-    const { assignor, rebalanceMs, owned } = request;
-    // librdkafka sends such a join when it subscribes during its leave. This error makes it join properly; Kafka's would end it.
-    if (request.epoch === EPOCH.join && (rebalanceMs < 0 || owned?.length !== 0))
-      return {
-        error: CODE.unknownMemberId,
-        message: "A member must join with a rebalance timeout and an empty list of partitions",
-      };
-    if (assignor !== null && !isAssignor(assignor))
-      return { error: CODE.unsupportedAssignor, message: "The assignors are uniform and range" };
-    const memberId = request.memberId || crypto.randomUUID();
-    const beat = {
-      group: request.group,
-      memberId,
-      epoch: request.epoch,
-      instanceId: request.instanceId ?? undefined,
-      rackId: request.rackId ?? undefined,
-      clientId: call.clientId,
-      clientHost: call.clientHost,
-      sessionMs: call.serving.config.kafka?.consumerSessionMs ?? limits.CONSUMER_SESSION_MS_DEFAULT,
-      rebalanceMs: rebalanceMs < 0 ? undefined : rebalanceMs,
-      names: request.names ?? undefined,
-      pattern: request.pattern ?? undefined,
-      assignor: assignor ?? undefined,
-      owned: owned === null ? undefined : numbered(call, owned),
-    };
-    const answer = await inTime(
-      call,
-      call.broker.kafkaGroups.beat(beat, groupUserOf(call, rightOf(call, request.group))),
-    );
-    if (!answer.ok) {
-      // Consumers give up after a timeout in the reply, and look for the coordinator again after this error.
-      if (answer.error === "requestTimedOut") return { error: CODE.coordinatorNotAvailable };
-      if (answer.error.endsWith("AuthorizationFailed")) denial(call, uncovered(request.group));
-      return { error: codeOfGroup(answer.error), message: MESSAGES[answer.error] };
-    }
-    const { epoch, intervalMs, assignment } = answer.value;
-    const topics = assignment?.map(([id, partitions]) => ({
-      topicId: topicIdOf(call.broker, id),
-      partitions,
-    }));
-    return { memberId, epoch, intervalMs, assignment: topics && { topics } };
-  },
+} as const;
+
+/** Clients do not repeat a leave after a change of leader, and their partitions would wait for the end of the session. */
+const LEAVE_AT_LEADER = atLeader({
+  ...HEARTBEAT,
+  isCoordinated: true,
+  verdictsOf: (reply) => [reply],
+  handle: (request, call) => beatHere(request, call),
+});
+
+/** Joins a group, stays in it or leaves it. The reply has the member's partitions. */
+export const CONSUMER_GROUP_HEARTBEAT = api({
+  ...HEARTBEAT,
+  handle: (request, call: ConnectionCall) =>
+    request.epoch < EPOCH.join ? LEAVE_AT_LEADER.handle(request, call) : beatHere(request, call),
 });
 
 const shownTopic = struct({ topicId: uuid, name: string, partitions: list(int32) });

@@ -1,6 +1,7 @@
 // The requests with which a client finds its group's coordinator, joins the group, stays in it and leaves it.
 
 import { rightRefusal } from "../../serving/mod.ts";
+import { atLeader } from "../admin/at-leader.ts";
 import { api, type ConnectionCall, denial } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { Pace } from "../steps.ts";
@@ -213,7 +214,7 @@ export const HEARTBEAT = api({
 });
 
 /** Removes members from a group. */
-export const LEAVE_GROUP = api({
+export const LEAVE_GROUP = atLeader({
   name: "LeaveGroup",
   key: 13,
   versions: [0, 5],
@@ -235,6 +236,9 @@ export const LEAVE_GROUP = api({
     error: int16,
     members: since(3, listOf({ memberId: string, instanceId: nullable(string), error: int16 })),
   }),
+  // Clients do not repeat it after a change of leader.
+  isCoordinated: true,
+  verdictsOf: (reply) => (reply.error ? [reply] : reply.members),
   async handle({ group, memberId, members }, call) {
     const gate = gateOf(call, "consume", group);
     if (gate !== undefined) return { error: codeOfGroup(gate) };

@@ -4,12 +4,21 @@ import { expect, test } from "bun:test";
 import { ASSIGNORS, type Subscriber } from "../../../src/broker/groups/assignors.ts";
 import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
 import type { Caller } from "../../../src/broker/groups/classic-protocol.ts";
-import { numberedPartitions } from "../../../src/broker/groups/consumer-member.ts";
+import {
+  decodeHolding,
+  encodeHolding,
+  mayCommit,
+  NO_HOLDING,
+  namedPartitions,
+  numberedPartitions,
+} from "../../../src/broker/groups/consumer-member.ts";
 import {
   assignedPartitions,
   assignedTopics,
   encodeAssignment,
 } from "../../../src/broker/groups/consumer-protocol.ts";
+import { ConsumerRoster } from "../../../src/broker/groups/consumer-roster.ts";
+import { GroupTotals } from "../../../src/broker/groups/group-totals.ts";
 import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
 import {
   byTopic,
@@ -21,6 +30,7 @@ import {
 import { isPattern, searchTopics } from "../../../src/broker/groups/topic-patterns.ts";
 import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { ALL_TOPICS } from "../../../src/model/scopes.ts";
 import { Shares } from "../../../src/model/shares.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 
@@ -39,6 +49,9 @@ class Client {
   /** The assignment that it has learned and not yet carried out. */
   next: PartitionSet | undefined;
   mustReport = true;
+  /** By partition: the epoch with which it got it, and the one in which it last gave it up. */
+  readonly gotIn = new Map<number, number>();
+  readonly lostIn = new Map<number, number>();
   phase: "join" | "waiting" | "sync" | "stable" = "join";
   /** The members to which it assigns partitions, if it leads a classic group. */
   led: readonly string[] = [];
@@ -98,12 +111,28 @@ class World {
     else this.#beat(client, isLost);
     const all = this.clients.flatMap(({ owned }) => [...owned]);
     expect(new Set(all).size).toBe(all.length);
+    if (!client.isClassic) this.#judgeCommits(client);
+  }
+
+  /** An earlier epoch is valid for a partition that the client has owned since, and stale for one that it has given up since. */
+  #judgeCommits({ caller, epoch, owned, gotIn, lostIn }: Client): void {
+    const group = this.coordinator.group("g");
+    if (group?.type !== "consumer") return;
+    const isValid = (key: number, generation: number) =>
+      group.commitError(
+        { ...caller, generation },
+        namedPartitions(new Set([key]), this.catalog),
+      ) === undefined;
+    expect([...owned].filter((key) => !isValid(key, gotIn.get(key)!))).toEqual([]);
+    expect([...lostIn].filter(([key, last]) => last < epoch && isValid(key, last))).toEqual([]);
   }
 
   /** As librdkafka's consumer: it reports its partitions only after a change or an error. */
   #beat(client: Client, isLost: boolean): void {
     if (client.next !== undefined) {
       client.mustReport ||= client.next.symmetricDifference(client.owned).size > 0;
+      for (const key of client.next.difference(client.owned)) client.gotIn.set(key, client.epoch);
+      for (const key of client.owned.difference(client.next)) client.lostIn.set(key, client.epoch);
       [client.owned, client.next] = [client.next, undefined];
       return;
     }
@@ -122,7 +151,7 @@ class World {
     };
     const answer = this.coordinator.beat(
       { ...beat, ...(client.mustReport && all) },
-      { hasRoom: true, covers: () => true, isTaken: () => false },
+      { hasRoom: true, scope: ALL_TOPICS, isTaken: () => false },
       this.nowMs,
     );
     if (!answer.ok) throw new Error(`${client.memberId} got ${answer.error}`);
@@ -180,7 +209,7 @@ class World {
 }
 
 test.each(SEEDS)(
-  "seed %d: no partition has two owners, nobody is fenced, and the group settles",
+  "seed %d: no partition has two owners, nobody is fenced, only commits of lost partitions are stale, and the group settles",
   (seed) => {
     const prng = new Prng(seed);
     const world = new World();
@@ -206,6 +235,40 @@ test.each(SEEDS)(
     expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
   },
 );
+
+test("a holding that version 0.4.0 has rewritten has one epoch for all partitions", () => {
+  const assigned = partitionSetOf([[1, [0, 1]]]);
+  const keptSince = new Map([...assigned].map((key) => [key, 2]));
+  const row = encodeHolding({ ...NO_HOLDING, epoch: 5, keptEpoch: 4, assigned, keptSince });
+  const stored = JSON.parse(Buffer.from(row.subarray(1)).toString());
+  const json = JSON.stringify({ ...stored, assigned: byTopic(partitionSetOf(stored.assigned)) });
+  const rewritten = Uint8Array.of(255, ...Buffer.from(json));
+  const validEpochs = (one: Uint8Array) =>
+    [1, 2, 3, 4, 5, 6].filter((epoch) => mayCommit(decodeHolding(one), epoch, assigned));
+  expect([validEpochs(row), validEpochs(rewritten)]).toEqual([
+    [2, 3, 4, 5],
+    [4, 5],
+  ]);
+});
+
+test("the epochs of partitions never take a holding over its limit", () => {
+  const tuning = { ...BROKER_TUNING, memberBytesMax: 2000 };
+  const account = new GroupTotals(new Shares(), Infinity).accountOf(ALL_TOPICS);
+  const roster = new ConsumerRoster(tuning, account, () => undefined);
+  const client = { instanceId: undefined, clientId: "", clientHost: "", sessionMs: 1 };
+  const member = roster.seat("a", {
+    ...client,
+    rebalanceMs: 1,
+    names: [],
+    pattern: "",
+    matched: [],
+  });
+  const target = partitionSetOf([[1, [...Array(150).keys()]]]);
+  expect(roster.fits(target)).toBe(true);
+  roster.hold(member, { epoch: 1e9, keptEpoch: 1e9, assigned: target, target });
+  roster.hold(member, { assigned: new Set([...target].slice(1)) });
+  expect(member.holdingRow.length).toBeLessThanOrEqual(tuning.memberBytesMax);
+});
 
 test("the assignors give each partition to one of its subscribers, and uniform leaves nothing to even out", () => {
   for (const seed of SEEDS) {
@@ -291,7 +354,7 @@ function join(world: World, memberId: string, subscription: object) {
   expect(
     world.coordinator.beat(
       beat,
-      { hasRoom: true, covers: () => true, isTaken: () => false },
+      { hasRoom: true, scope: ALL_TOPICS, isTaken: () => false },
       world.nowMs,
     ).ok,
   ).toBe(true);

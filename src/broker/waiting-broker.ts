@@ -119,6 +119,7 @@ export const WAITING_BROKER = {
     keyOf: (name: string): string => name,
     init: uncoordinated,
     open: uncoordinated,
+    inheritedBy: nothing,
     admit: refusal,
     noteRefused: nothing,
     onConnectionsTooOld: nothing,

@@ -327,6 +327,18 @@ const END_AT_LEADER = atLeader({
   handle: (request, call) => end(request, call),
 });
 
+/** Ends a transaction that another connection has opened. If this node took it over and no longer leads, the request follows the leader. */
+async function endInherited(request: Named & { readonly isCommit: boolean }, call: ConnectionCall) {
+  const reply = await end(request, call);
+  const isRefused = reply.error === CODE.notCoordinator || reply.error === CODE.coordinatorLoading;
+  if (!isRefused || reply.isTooOld || call.version >= FLEXIBLE) return reply;
+  const transaction = call.broker.kafkaTransactions.inheritedBy(senderOf(call, request, false));
+  if (transaction === undefined) return reply;
+  const passed = await END_AT_LEADER.handle({ ...request, transaction }, call);
+  // The request may mean a later transaction, which the client can still end at the leader.
+  return passed.isTooOld ? reply : passed;
+}
+
 /** Commits or aborts a transaction. */
 export const END_TXN = api({
   name: "EndTxn",
@@ -345,7 +357,7 @@ export const END_TXN = api({
     const transaction = openedBy(call, request);
     lastOpened.delete(call.session);
     const reply = await (transaction === undefined
-      ? end(request, call)
+      ? endInherited(request, call)
       : END_AT_LEADER.handle({ ...request, transaction }, call));
     if (reply.isTooOld) {
       call.omitReply();

@@ -10,6 +10,11 @@ import {
 } from "../../src/kafka/admin/settings.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
 import { CODE } from "../../src/kafka/codes.ts";
+import {
+  CONSUMER_GROUP_DESCRIBE,
+  CONSUMER_GROUP_HEARTBEAT,
+} from "../../src/kafka/groups/consumers.ts";
+import { LEAVE_GROUP } from "../../src/kafka/groups/membership.ts";
 import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
 import { METADATA } from "../../src/kafka/metadata.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/kafka/session.ts";
@@ -205,6 +210,44 @@ test("a former leader passes on the end of an old client's transaction, but a la
     0,
     0,
   ]);
+});
+
+test("a former leader passes on the end of a transaction that it took over, but a late copy ends no other", async () => {
+  const [home, between] = [await cluster.leader(), await cluster.follower()];
+  using own = await clientOf(home);
+  let through = own;
+  await own.ask(CREATE_TOPICS, creation("twice"));
+  const p = await transactor(() => through, "twice");
+  expect([await p.open(), await p.end(true), await p.open()]).toEqual([0, 0, 0]);
+  await transferTo(between);
+  await cluster.same();
+  using later = await clientOf(between);
+  await transferTo(home);
+  const end = async (isCommit: boolean) =>
+    (await later.ask(END_TXN, { ...p.sender, isCommit }, 1)).error;
+  expect(await end(true)).toBe(0);
+  using next = await clientOf(home);
+  through = next;
+  expect([await p.open(), await end(false), await p.end(true)]).toEqual([
+    0,
+    CODE.notCoordinator,
+    0,
+  ]);
+});
+
+test("a follower passes on the leave of a member of either protocol", async () => {
+  using own = await clientOf(await cluster.leader());
+  using other = await clientOf(await cluster.follower());
+  const member = { group: "left", rebalanceMs: 60_000, names: ["t"], owned: [] };
+  for (const memberId of ["a", "b"])
+    await own.ask(CONSUMER_GROUP_HEARTBEAT, { ...member, memberId });
+  const left = [
+    await other.ask(CONSUMER_GROUP_HEARTBEAT, { group: "left", memberId: "a", epoch: -1 }),
+    await other.ask(LEAVE_GROUP, { group: "left", memberId: "b" }, 1),
+  ];
+  expect(errorsOf(left)).toEqual([0, 0]);
+  const { groups } = await own.ask(CONSUMER_GROUP_DESCRIBE, { groups: ["left"] });
+  expect(only(groups).state).toBe("Empty");
 });
 
 test.each(["during", "before"])(

@@ -42,6 +42,7 @@ export type KafkaTransactionApi = Pick<
   | "onConnectionsTooOld"
   | "init"
   | "open"
+  | "inheritedBy"
   | "admit"
   | "noteRefused"
   | "addPositions"
@@ -77,6 +78,11 @@ export class KafkaTransactions {
   readonly #staged: StagedTransactions;
   readonly #sweeper: RangeSweeper;
   #onTooOld: TooOldListener | undefined;
+  /** The transactions that this node took over when it last became the leader, and the connections that can mean no earlier one. */
+  readonly #inherited = new Map<
+    string,
+    { readonly number: number; readonly connectedMs: number }
+  >();
   readonly #ended: Endings = {
     committed: 0,
     aborted: 0,
@@ -97,6 +103,12 @@ export class KafkaTransactions {
     this.#staged = new StagedTransactions({ ...parts, ids, ended: this.#ended }, tuning);
     this.#sweeper = new RangeSweeper(parts.replica, tuning);
     parts.replica.leadership.onBegin(() => {
+      this.#inherited.clear();
+      for (const [id, { head, connectedMs }] of this.logged.running)
+        this.#inherited.set(id, {
+          number: head.number,
+          connectedMs: ids.get(id)?.isFirst ? -Infinity : connectedMs,
+        });
       const states = [...this.logged.running.keys()].flatMap((id) => ids.get(id) ?? []);
       const owners = new Set(states.filter(({ isFirst }) => !isFirst).map(({ scope }) => scope));
       const isConcerned = (user: IdUser): boolean =>
@@ -211,6 +223,12 @@ export class KafkaTransactions {
       const isRelayed = this.#parts.replica.state.featureLevel >= FEATURE.coordinatorRelay;
       return isRelayed && !hasMoved && !now.hasMoved ? succeed(running.head.number) : opened;
     });
+  }
+
+  /** The number of a transaction that this node took over, if the sender can mean no earlier one. A former leader knows it too. */
+  inheritedBy({ id, connectedMs }: Transactor): number | undefined {
+    const known = this.#inherited.get(id);
+    return known !== undefined && connectedMs >= known.connectedMs ? known.number : undefined;
   }
 
   /** Opens a transaction unless one is open, and makes the sender's scope the owner of the id. */

@@ -74,12 +74,14 @@ export function keyOfId(
     hasWritten(id) &&
     (exact === undefined ||
       (exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
+  // An operator may only have fenced a wider id. If it has a producer, its first transaction fences the token's own id.
+  const isReserved = (id: IdState): boolean => !covers(ownerOfId(shares, id), user.scope);
   const meant =
     met.find(isHeld) ??
     met.find(isInTheWay) ??
     exact ??
     met.find((id) => mayUseId(shares, user, id)) ??
-    met[0];
+    met.find(isReserved);
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);
   if (plain === name) return freeKeyOf(ids, name, user.scope);

@@ -217,11 +217,34 @@ describe("transactional ids", () => {
     await using scene = await startScene({ env });
     const [one, other] = await clients(scene, holder, taker);
     const producer = await transactor(() => one, "sink");
+    expect(await producer.open(holder === "long" ? "b.t" : "a.t")).toBe(0);
 
     expect(await take(other, "sink")).toBe(error);
 
-    const isFenced = (await producer.end(false)) !== 0;
+    const isFenced = (await producer.end(true)) !== 0;
     expect(isFenced).toBe(error === 0);
+  });
+
+  test.each(["dev", "wide"])("that %s has only fenced are free for a team", async (token) => {
+    await using scene = await startScene({ env });
+    const [operator, a] = await clients(scene, token, "a");
+    expect([await take(operator, "sink"), await take(a, "sink")]).toEqual([0, 0]);
+    const producer = await transactor(() => a, "sink");
+    expect(await producer.open("a.t")).toBe(0);
+
+    expect([await take(operator, "sink"), await producer.end(true)]).toEqual([0, 90]);
+    expect(await take(a, "sink")).toBe(0);
+  });
+
+  test("that have had no transaction never run beside a later producer", async () => {
+    await using scene = await startScene({ env });
+    const [wide, a, bc] = await clients(scene, "wide", "a", "bc");
+    const first = await transactor(() => wide, "sink");
+    const second = await transactor(() => a, "sink");
+    expect([await take(bc, "sink"), await second.open("a.t")]).toEqual([53, 0]);
+
+    expect([await first.open("a.t"), await second.end(true)]).toEqual([0, 90]);
+    expect([await take(a, "sink"), await first.end(true)]).toEqual([53, 0]);
   });
 
   test.each(["a b c", "b a c", "b c a"])(

@@ -7,7 +7,7 @@ import { factsOf, packedCodecOf } from "../model/batches/whole.ts";
 import type { RecordSlice } from "../model/record.ts";
 import { type ColdPartitions, type Held, Overtaken } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
-import { BatchWriter } from "./batches/batch-writer.ts";
+import { BatchWriter, type HoleForm } from "./batches/batch-writer.ts";
 import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
 import { CODE, codeOf } from "./codes.ts";
@@ -43,15 +43,17 @@ export const PARTITION = struct({
   records: withDefault(new Uint8Array(0), nullable(lentBytes)),
 });
 
-/** What a handler gives of it. */
-export type PartitionReply = Given<ValueOf<typeof PARTITION>>;
+/** What a handler gives of it. `holeEnd` is not sent: it is where a read has ended that found only offsets without records. */
+export type PartitionReply = Given<ValueOf<typeof PARTITION>> & {
+  readonly holeEnd?: number | undefined;
+};
 
 /** What decides the bytes of batches besides their records. */
 interface Form {
   readonly isAppendTime: boolean;
   readonly codecs: readonly number[];
   readonly epoch: number;
-  readonly hasMarkers: boolean;
+  readonly holeForm: HoleForm;
   /** A larger whole batch is opened, so that a part of it fits the reader's limits. */
   readonly wholeBytesMax: number;
 }
@@ -125,14 +127,14 @@ class Page {
       rest = round.rest;
     }
     const records = parts.length === 1 ? first.records : Buffer.concat(parts);
-    return { ...withoutRecords(wanted), error: first.error, records };
+    return { ...withoutRecords(wanted), error: first.error, records, holeEnd: first.holeEnd };
   }
 
   /** `rest` is what is still wanted, if compression has left room for it. */
   async #round(
     wanted: Found,
     wholeBytesMax: number,
-  ): Promise<{ error: number; records: Uint8Array; rest?: Found }> {
+  ): Promise<{ error: number; records: Uint8Array; rest?: Found; holeEnd?: number }> {
     const { topic, nextOffset } = wanted;
     const bytesMax = Math.min(wanted.maxBytes, this.#bytesMax - this.#bytes);
     const { asked, capacity, convert } = this.#plan(wanted, bytesMax, wholeBytesMax);
@@ -144,6 +146,7 @@ class Page {
     this.#plainBytes += plainBytes;
     this.#bytes += records.length;
     this.#batchBytes = range.batchBytes;
+    if (range.count === 0 && records.length > 0) return { error, records, holeEnd: next };
     if (next === nextOffset) return { error, records };
     const rest = { ...wanted, offset: next, count: Math.min(wanted.count, nextOffset - next) };
     if (records.length < plainBytes)
@@ -163,12 +166,12 @@ class Page {
   /** How to convert a range, and how to ask for it if it may be kept. */
   #plan(wanted: Found, bytesMax: number, wholeBytesMax: number): Plan {
     const { broker, signal: reader } = this.#call;
-    const { topic, hasMarkers } = wanted;
+    const { topic, holeForm } = wanted;
     const capacity = Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
     const { isAppendTime, mayHaveHoles } = broker.topicSettings(topic.id);
     const codecs = servedCodecs(this.#call, topic.id);
     const epoch = leaderEpochOf(broker);
-    const form: Form = { isAppendTime, codecs, epoch, hasMarkers, wholeBytesMax };
+    const form: Form = { isAppendTime, codecs, epoch, holeForm, wholeBytesMax };
     const convert = (): Promise<Range> => this.#convert(wanted, form, bytesMax, capacity);
     // Compaction could remove a record from a range that is kept.
     if (mayHaveHoles || capacity < tuning.POOLED_BYTES_MIN) return { capacity, convert };
@@ -227,9 +230,7 @@ class Page {
       // A later record moves a consumer past a hole too, but the scan may have stopped in the hole to wait for the bucket.
       const isHeldUp = count === 0 && topic.isCold(index, reached);
       if (reached > next && (reached === nextOffset || isHeldUp)) {
-        const room = isFirst() ? Infinity : bytesMax;
-        if (form.hasMarkers) writer.addMarker(reached - 1, room);
-        else writer.passHole(next, reached, room);
+        writer.passHole(next, reached, form.holeForm, isFirst() ? Infinity : bytesMax);
         next = reached;
       }
     } catch (failure) {
@@ -269,8 +270,8 @@ class Page {
 }
 
 /** The limit of whole batches is left out: a range that fits a reader suits it. */
-const keyOf = ({ isAppendTime, codecs, epoch, hasMarkers }: Form): string =>
-  `${isAppendTime} ${codecs} ${epoch} ${hasMarkers}`;
+const keyOf = ({ isAppendTime, codecs, epoch, holeForm }: Form): string =>
+  `${isAppendTime} ${codecs} ${epoch} ${holeForm}`;
 
 /** Whether a reader would get the records of a batch in its codec, and can wait for room for all of it. */
 const staysWhole = (batch: RecordSlice, { codecs, wholeBytesMax }: Form): boolean =>

@@ -6,7 +6,7 @@ import { AT } from "../model/batches/layout.ts";
 import { plainBytesOf } from "../model/batches/whole.ts";
 import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import type { Call, ConnectionCall } from "./api.ts";
-import { MARKER_BYTES } from "./batches/batch-writer.ts";
+import { type HoleForm, MARKER_BYTES } from "./batches/batch-writer.ts";
 import { CODE } from "./codes.ts";
 import type { Located } from "./locate.ts";
 import { scanRecords } from "./scan.ts";
@@ -15,12 +15,13 @@ import { REST_MS } from "./tuning.ts";
 /** A partition of a request, as the node's state has it now. */
 export interface Wanted extends Located {
   readonly index: number;
+  readonly askedOffset: number;
+  /** Where the read begins: at `askedOffset`, or at the end of a hole that is known to begin there. */
   readonly offset: number;
   readonly maxBytes: number;
   /** The number of readable records from the offset on, at most. */
   readonly count: number;
-  /** Whether its reader may get transaction markers. */
-  readonly hasMarkers: boolean;
+  readonly holeForm: HoleForm;
 }
 
 /** A partition of a request that this node can read. */
@@ -82,10 +83,10 @@ export async function waitForBytes(
   }
 }
 
-function bytesAtLeast({ count, hasMarkers, offset, nextOffset }: Wanted): number {
+function bytesAtLeast({ count, holeForm, offset, nextOffset }: Wanted): number {
   if (count > 0) return AT.records + count * RECORD_BYTES_MIN;
   // A client that does not move past an empty batch would ask again at once.
-  return hasMarkers && offset < nextOffset ? MARKER_BYTES : 0;
+  return holeForm === "marker" && offset < nextOffset ? MARKER_BYTES : 0;
 }
 
 /** Counts the bytes of the records from an offset on, up to `enough`. Records that are hard to read count as enough. */

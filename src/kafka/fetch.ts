@@ -3,12 +3,14 @@
 import { limits } from "../config/mod.ts";
 import { ColdPartitions, type HeldTopic, waitMsOf } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
+import type { HoleForm } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
+import { afterKnownHole, withKnownHole } from "./fetch-holes.ts";
 import { PARTITION, type PartitionReply, readPage } from "./fetch-page.ts";
 import { isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
 import { confirmLead, failed, type Located, NamedTopic } from "./locate.ts";
-import { hidesMarkers } from "./markers.ts";
+import { holeFormOf } from "./markers.ts";
 import { Pace } from "./steps.ts";
 import * as tuning from "./tuning.ts";
 import {
@@ -66,9 +68,15 @@ const unfinished = new WeakMap<AbortSignal, { places: string; cold: ColdPartitio
 
 type Asked = Request["topics"][number]["partitions"][number];
 
-function wantedOf(at: Located, { index, offset, maxBytes }: Asked, hasMarkers: boolean): Wanted {
+function wantedOf({ signal }: Call, at: Located, asked: Asked, holeForm: HoleForm): Wanted {
+  const { index, offset: askedOffset, maxBytes } = asked;
   const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = at;
-  const isOutside = error === CODE.none && (offset < startOffset || offset > writtenOffset);
+  const isOutside =
+    error === CODE.none && (askedOffset < startOffset || askedOffset > writtenOffset);
+  const offset =
+    topic === undefined || holeForm === "marker"
+      ? askedOffset
+      : afterKnownHole(signal, topic.id, index, askedOffset);
   return {
     error: isOutside ? CODE.offsetOutOfRange : error,
     topic,
@@ -77,10 +85,11 @@ function wantedOf(at: Located, { index, offset, maxBytes }: Asked, hasMarkers: b
     writtenOffset,
     bytes,
     index,
+    askedOffset,
     offset,
     maxBytes,
     count: topic !== undefined && offset < nextOffset ? topic.recordCount(index, offset) : 0,
-    hasMarkers,
+    holeForm,
   };
 }
 
@@ -88,7 +97,7 @@ function wantedOf(at: Located, { index, offset, maxBytes }: Asked, hasMarkers: b
 function lookFor(call: Call, { topics, isolation }: Request): () => Wanted[] {
   const first: (HeldTopic | undefined)[] = [];
   return () => {
-    const hasMarkers = hidesMarkers(call, isolation);
+    const holeForm = holeFormOf(call, isolation);
     const wanted: Wanted[] = [];
     for (const [i, { name, id, partitions }] of topics.entries()) {
       const named = new NamedTopic(call, call.version >= BY_ID ? id : name);
@@ -97,7 +106,7 @@ function lookFor(call: Call, { topics, isolation }: Request): () => Wanted[] {
       for (const asked of partitions) {
         const at = named.locate(asked.index, asked.leaderEpoch);
         const isReplaced = refusal !== undefined && at.topic !== undefined;
-        wanted.push(wantedOf(isReplaced ? failed(codeOf(refusal)) : at, asked, hasMarkers));
+        wanted.push(wantedOf(call, isReplaced ? failed(codeOf(refusal)) : at, asked, holeForm));
       }
     }
     return wanted;
@@ -144,14 +153,17 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
     last !== undefined && last.places === placesOf(wanted) ? last.cold : new ColdPartitions();
   // A reply waits for the bucket only while it has nothing else to say.
   for (;;) {
-    const replies = await readPage(call, request.maxBytes, wanted, cold);
+    const read = wanted;
+    const replies = await readPage(call, request.maxBytes, read, cold);
+    const finished = (): PartitionReply[] =>
+      replies.map((reply, i) => withKnownHole(call, read[i] as Wanted, reply));
     const isEmpty = replies.every(({ error, records }) => error === CODE.none && !records?.length);
-    if (!isEmpty || !cold.isExpecting || call.signal.aborted) return replies;
+    if (!isEmpty || !cold.isExpecting || call.signal.aborted) return finished();
     // A client that gives no wait time asks for the records that exist.
     const leftMs = request.waitMs > 0 ? untilMs - performance.now() : Infinity;
     if (leftMs <= 0) {
       unfinished.set(call.signal, { places: placesOf(wanted), cold });
-      return replies;
+      return finished();
     }
     const ends = wanted.filter(isFound).filter((one) => one.offset >= one.nextOffset);
     await cold.next(
@@ -160,7 +172,7 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
     );
     wanted = look();
     // The next fetch gets such an error, once the lead is confirmed.
-    if (!wanted.every(isFound)) return replies;
+    if (!wanted.every(isFound)) return finished();
   }
 }
 

@@ -2,6 +2,7 @@
 // 2.0.3 and the Reader of segmentio's kafka-go hand it to the application as a record. Those get an empty batch instead.
 
 import type { Call } from "./api.ts";
+import type { HoleForm } from "./batches/batch-writer.ts";
 
 /** The isolation level `read_committed`. */
 export const READ_COMMITTED = 1;
@@ -15,7 +16,12 @@ export function noteTransactional({ signal }: Call): void {
   transactional.add(signal);
 }
 
-/** Whether the client of a Fetch has shown that it hides control records from its application. */
-export const hidesMarkers = ({ version, signal }: Call, isolation: number): boolean =>
-  version > KAFKA_GO_VERSION ||
-  (version < KAFKA_GO_VERSION && (isolation === READ_COMMITTED || transactional.has(signal)));
+/** How the client of a Fetch learns of a hole. It gets markers if it has shown that it hides them from its application. */
+export function holeFormOf({ version, signal }: Call, isolation: number): HoleForm {
+  // kafka-go goes back to offset 1 after a plain empty batch, and drops its connection after an early reply without a batch. It
+  // takes the body of a compressed one for the start of a truncated batch, and asks for the same offset again.
+  if (version === KAFKA_GO_VERSION) return "gzip";
+  const hidesMarkers =
+    version > KAFKA_GO_VERSION || isolation === READ_COMMITTED || transactional.has(signal);
+  return hidesMarkers ? "marker" : "empty";
+}

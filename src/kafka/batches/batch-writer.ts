@@ -3,6 +3,7 @@
 
 import { AT, ATTRIBUTE, copy, MAGIC, type Memory, memoryOf } from "../../model/batches/layout.ts";
 import {
+  CODEC,
   putVarint,
   RECORD_HAS_NULL_HEADERS,
   type RecordCursor,
@@ -27,6 +28,12 @@ const MARKER_RECORD = Uint8Array.of(0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0
 /** The bytes of a batch that is a marker. */
 export const MARKER_BYTES = AT.records + 1 + MARKER_RECORD.length;
 
+/** No bytes, compressed with gzip (RFC 1952). */
+const GZIP_OF_NOTHING = Uint8Array.fromHex("1f8b080000000000000303000000000000000000");
+
+/** What tells a reader that offsets have no records: a transaction marker, or an empty batch, which is plain or compressed. */
+export type HoleForm = "marker" | "empty" | "gzip";
+
 const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value);
 
 /** Bytes of a key or a value with its length; -1 stands for null. */
@@ -36,7 +43,7 @@ const sizeOf = (length: number): number => varintSize(zigzag(length)) + Math.max
 export const timeOf = (cursor: RecordCursor): number =>
   cursor.eventTimeMs === -1 ? cursor.timestampMs : cursor.eventTimeMs;
 
-/** Whether a batch that has no leader epoch yet was stored whole. A converted one has -1 there. */
+/** Whether a batch that has no leader epoch yet is complete, as one that was stored whole. A converted one has -1 there. */
 export const isCopied = (batch: Uint8Array): boolean => int32At(batch, AT.leaderEpoch) !== -1;
 
 /** The batches of one partition in a reply. */
@@ -139,11 +146,22 @@ export class BatchWriter {
     return true;
   }
 
-  /** Adds a batch without records for the offsets from `first` up to `to`, unless all bytes would then exceed `bytesMax`. */
-  passHole(first: number, to: number, bytesMax: number): void {
-    if (this.length + AT.records > bytesMax) return;
+  /** Adds a batch that passes the offsets from `first` up to `to`, unless all bytes would then exceed `bytesMax`. */
+  passHole(first: number, to: number, form: HoleForm, bytesMax: number): void {
+    if (form === "marker") this.addMarker(to - 1, bytesMax);
+    else this.#addEmpty(first, to, form === "gzip", bytesMax);
+  }
+
+  #addEmpty(first: number, to: number, isGzip: boolean, bytesMax: number): void {
+    if (this.length + AT.records + (isGzip ? GZIP_OF_NOTHING.length : 0) > bytesMax) return;
     this.#begin(first, -1, 0);
     this.#lastOffset = Math.min(to - 1, first + OFFSET_DELTA_MAX);
+    if (!isGzip) return;
+    const [start, at] = [this.#start, this.#reserve(GZIP_OF_NOTHING.length)];
+    this.#output.bytes.set(GZIP_OF_NOTHING, at);
+    this.#end(CODEC.gzip);
+    // Like a copied batch, it needs no compression: see `isCopied`.
+    this.#output.view.setInt32(start + AT.leaderEpoch, 0);
   }
 
   /** Adds a marker at an offset that has no record, unless all bytes would then exceed `bytesMax`. */
@@ -208,7 +226,7 @@ export class BatchWriter {
     this.#maxTimeMs = timeMs;
   }
 
-  #end(control = 0): void {
+  #end(attributes = 0): void {
     const start = this.#start;
     if (start < 0) return;
     this.#start = -1;
@@ -220,9 +238,10 @@ export class BatchWriter {
     view.setInt32(start + AT.length, end - start - AT.leaderEpoch);
     view.setInt8(start + AT.magic, MAGIC);
     const timeType = this.#hasAppendTimes ? ATTRIBUTE.isAppendTime : 0;
-    view.setInt16(start + AT.attributes, control | timeType | this.#codec);
+    view.setInt16(start + AT.attributes, attributes | timeType | this.#codec);
     // A marker needs a producer, and any will do.
-    if (control !== 0) bytes.fill(0, start + AT.producerId, start + AT.sequence);
+    if ((attributes & ATTRIBUTE.isControl) !== 0)
+      bytes.fill(0, start + AT.producerId, start + AT.sequence);
     view.setInt32(start + AT.lastOffsetDelta, this.#lastOffset - this.#baseOffset);
     putInt64(bytes, start + AT.baseTime, this.#baseTimeMs);
     putInt64(bytes, start + AT.maxTime, this.#maxTimeMs);

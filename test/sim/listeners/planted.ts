@@ -75,7 +75,7 @@ export const LISTENER_PLANTED = {
     plant: () => [
       replace(BatchWriter.prototype, {
         addMarker(offset, bytesMax) {
-          this.passHole(offset, offset + 1, bytesMax);
+          this.passHole(offset, offset + 1, "empty", bytesMax);
         },
       }),
     ],

@@ -1,33 +1,98 @@
-// A fetch whose scan must wait for the bucket in the middle of a hole.
+// Fetches in holes: scans that must wait for the bucket in the middle of one, and readers that do not move past one.
 
-import { expect, test } from "bun:test";
-import { readPage } from "../../../src/kafka/fetch-page.ts";
+import { expect, spyOn, test } from "bun:test";
+import { FETCH } from "../../../src/kafka/fetch.ts";
+import { AT } from "../../../src/model/batches/layout.ts";
 import { coldWait } from "../../../src/model/cold-reads.ts";
 import { holeSlice } from "../../../src/model/holes.ts";
-import { ColdPartitions } from "../../../src/serving/mod.ts";
+import { HeldTopic } from "../../../src/serving/held-topic.ts";
+import { ADMIN_GRANT } from "../../support/grant.ts";
 import { only } from "../../support/kafka.ts";
 import { decodeBatches } from "../../support/kafka-batch.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
-test("a fetch keeps its progress through a hole when the next block is not cached", async () => {
-  await using http = await startHttpNode();
+const [BLOCK, END] = [400, 1200];
+
+/** A connection to a partition that is one hole in the bucket. The cache has only the block of the last call of `load`. */
+async function reader(version: number) {
+  const http = await startHttpNode();
   const node = SimNode.ready(simDisk());
-  const ends = { startOffset: 0, nextOffset: 1000 };
-  const topic = {
-    id: node.topic("t"),
-    isCold: () => true,
-    partition: () => ends,
-    read: ({ offset }) =>
-      offset === 0 ? { ...ends, slices: [holeSlice(0, 400, 0)] } : coldWait(new Promise(() => 0)),
-  };
+  node.topic("t");
+  const ends = { startOffset: 0, nextOffset: END, bytes: 100 };
+  let cached = 0;
+  const spies = [
+    spyOn(HeldTopic.prototype, "isCold").mockImplementation((_, offset) => offset < END),
+    spyOn(node.broker, "partition").mockReturnValue(ends),
+    spyOn(node.broker, "writtenOffset").mockReturnValue(END),
+    spyOn(HeldTopic.prototype, "recordCount").mockImplementation((_, offset) => END - offset),
+    spyOn(HeldTopic.prototype, "read").mockImplementation(({ offset }) =>
+      Math.floor(offset / BLOCK) === cached
+        ? { ...ends, slices: [holeSlice(cached * BLOCK, BLOCK, 0)] }
+        : coldWait(new Promise(() => 0)),
+    ),
+  ];
   const { signal } = new AbortController();
-  const call = { serving: http.serving, broker: node.broker, grant: { scope: "" }, signal };
-  const asked = { error: 0, index: 0, offset: 0, maxBytes: 1000, count: 1, bytes: 100 };
-  const wanted = [{ ...ends, ...asked, topic, hasMarkers: true }];
+  const seen = { waits: 0 };
+  const call = {
+    ...{ version, signal, serving: http.serving, broker: node.broker, grant: ADMIN_GRANT },
+    // Without room, a fetch that wants to wait is answered at once.
+    keep: () => false,
+    rest: () => seen.waits++,
+  };
+  http.serving.broker = node.broker;
+  return {
+    seen,
+    load: (block: number) => (cached = block),
+    async fetch(offset: number) {
+      const partitions = [{ index: 0, leaderEpoch: -1, offset, maxBytes: 1000 }];
+      const topics = [{ name: "t", partitions }];
+      const request = { sessionId: 0, waitMs: 60_000, minBytes: 1, maxBytes: 1000, topics };
+      const reply = await FETCH.handle(request, call);
+      const batch = Buffer.from(only(only(reply.topics).partitions).records);
+      const markers: number[] = [];
+      expect(decodeBatches(batch, markers)).toEqual([]);
+      const next = Number(batch.readBigInt64BE(0)) + batch.readInt32BE(AT.lastOffsetDelta) + 1;
+      return { next, markers, hasBody: batch.length > AT.records };
+    },
+    async [Symbol.asyncDispose]() {
+      for (const spy of spies) spy.mockRestore();
+      await http[Symbol.asyncDispose]();
+    },
+  };
+}
 
-  const { records } = only(await readPage(call, 1000, wanted, new ColdPartitions()));
+test("a fetch keeps its progress through a hole when the next block is not cached", async () => {
+  await using client = await reader(11);
 
-  const markers = [];
-  expect([decodeBatches(records, markers), markers]).toEqual([[], [399]]);
+  expect(await client.fetch(0)).toMatchObject({ next: BLOCK, markers: [BLOCK - 1] });
+});
+
+test.each([
+  [4, false],
+  [10, true],
+])("the empty batch of version %d has a body: %p", async (version, hasBody) => {
+  await using client = await reader(version);
+
+  // Without a body, kafka-go goes back to offset 1.
+  expect(await client.fetch(0)).toEqual({ next: BLOCK, markers: [], hasBody });
+});
+
+test("a reader that stays in a hole gets further with each fetch, and waits at the end", async () => {
+  await using client = await reader(10);
+  const reached: number[][] = [];
+
+  for (const [block, offset] of [0, 0, 1, 1].entries()) {
+    client.load(block);
+    reached.push([(await client.fetch(offset)).next, client.seen.waits]);
+  }
+
+  expect(reached).toEqual([
+    [BLOCK, 0],
+    [2 * BLOCK, 0],
+    [END, 0],
+    [END, 1],
+  ]);
+  client.load(0);
+  expect((await client.fetch(0)).next).toBe(BLOCK);
 });

@@ -3,6 +3,7 @@
 
 import type { Call } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
+import { buffers } from "./buffers.ts";
 import { CODE } from "./codes.ts";
 import { leaderEpochOf, stampEpoch } from "./epochs.ts";
 import type { PartitionReply } from "./fetch-page.ts";
@@ -32,7 +33,7 @@ export function afterKnownHole(
   return hole !== undefined && hole.from <= offset ? Math.max(offset, hole.to) : offset;
 }
 
-/** Notes the hole that a reply has passed. If it was known and nothing follows it, adds its empty batch, which the reader may need. */
+/** Notes the hole that a reply has passed. If no record follows it, the reply gets the batches for all that is known of it. */
 export function withKnownHole(
   { signal: connection, broker }: Call,
   wanted: Wanted,
@@ -48,8 +49,11 @@ export function withKnownHole(
   holes.delete(name);
   holes.set(name, { from, to });
   for (const oldest of holes.keys()) if (holes.size > HOLES_MAX) holes.delete(oldest);
-  if (reply.records?.length) return reply;
+  if (reply.holeEnd === undefined && reply.records?.length) return reply;
+  if (reply.records) buffers.giveBack(reply.records);
   const writer = new BatchWriter(false, 0);
+  // kafka-python before 2.0.3 fails on a reply whose batches have no record at all. It skips one before its offset.
+  if (holeForm === "empty") writer.addMarker(from - 1, Infinity);
   writer.passHole(from, to, holeForm, Infinity);
   const records = writer.finish();
   stampEpoch(records, leaderEpochOf(broker));

@@ -74,7 +74,8 @@ async function fetched(name: string, offset: number, isolation = 0, waitMs = 0, 
     position = Number(bytes.readBigInt64BE(at)) + bytes.readInt32BE(at + 23) + 1;
   const markers: number[] = [];
   const values = decodeBatches(bytes, markers).map(({ value }) => `${value}`);
-  return { ...part, position, values, markers };
+  // Clients skip what lies before their offset.
+  return { ...part, position, values, markers: markers.filter((marker) => marker >= offset) };
 }
 
 async function listed(name: string, timeMs: number, isolation = 0): Promise<number> {

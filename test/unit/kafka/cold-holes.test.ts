@@ -1,6 +1,7 @@
 // Fetches in holes: scans that must wait for the bucket in the middle of one, and readers that do not move past one.
 
 import { expect, spyOn, test } from "bun:test";
+import { MARKER_BYTES } from "../../../src/kafka/batches/batch-writer.ts";
 import { FETCH } from "../../../src/kafka/fetch.ts";
 import { AT } from "../../../src/model/batches/layout.ts";
 import { coldWait } from "../../../src/model/cold-reads.ts";
@@ -52,8 +53,9 @@ async function reader(version: number) {
       const batch = Buffer.from(only(only(reply.topics).partitions).records);
       const markers: number[] = [];
       expect(decodeBatches(batch, markers)).toEqual([]);
-      const next = Number(batch.readBigInt64BE(0)) + batch.readInt32BE(AT.lastOffsetDelta) + 1;
-      return { next, markers, hasBody: batch.length > AT.records };
+      const last = batch.subarray(version < 10 ? MARKER_BYTES : 0);
+      const next = Number(last.readBigInt64BE(0)) + last.readInt32BE(AT.lastOffsetDelta) + 1;
+      return { next, markers, hasBody: last.length > AT.records };
     },
     async [Symbol.asyncDispose]() {
       for (const spy of spies) spy.mockRestore();
@@ -68,14 +70,18 @@ test("a fetch keeps its progress through a hole when the next block is not cache
   expect(await client.fetch(0)).toMatchObject({ next: BLOCK, markers: [BLOCK - 1] });
 });
 
-test.each([
-  [4, false],
-  [10, true],
-])("the empty batch of version %d has a body: %p", async (version, hasBody) => {
-  await using client = await reader(version);
+test("kafka-go gets an empty batch with a body, without which it goes back to offset 1", async () => {
+  await using client = await reader(10);
 
-  // Without a body, kafka-go goes back to offset 1.
-  expect(await client.fetch(0)).toEqual({ next: BLOCK, markers: [], hasBody });
+  expect(await client.fetch(0)).toEqual({ next: BLOCK, markers: [], hasBody: true });
+});
+
+test("kafka-python 2.0.2, which fails without a record, gets one before its offset", async () => {
+  await using client = await reader(4);
+
+  expect(await client.fetch(0)).toEqual({ next: BLOCK, markers: [-1], hasBody: false });
+  client.load(1);
+  expect(await client.fetch(7)).toEqual({ next: 2 * BLOCK, markers: [6], hasBody: false });
 });
 
 test("a reader that stays in a hole gets further with each fetch, and waits at the end", async () => {

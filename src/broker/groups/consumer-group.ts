@@ -265,6 +265,7 @@ export class ConsumerGroup {
     if (limit !== undefined) return fail(limit);
     const member = this.#seat(beat.memberId, statement, old);
     Object.assign(member, { searchedId, allowance });
+    if (beat.epoch === EPOCH.join) member.hasTakenUp = false;
     this.#unaware.delete(member.memberId);
     if (old !== undefined && member !== old) this.#shareMatches(member, old, nowMs);
     // A client sends all fields after an error, so it may have missed an answer.

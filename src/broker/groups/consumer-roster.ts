@@ -34,7 +34,7 @@ export interface Member {
   dueMs: number;
   /** When its doubted report stands. */
   doubtEndMs?: number | undefined;
-  /** Whether it has reported all its partitions to this leader since it last got one. */
+  /** Whether it has reported all its partitions to this leader since it last joined or got one. */
   hasTakenUp: boolean;
   /** Whether this leader has sent it its present assignment. */
   isTold: boolean;

@@ -360,6 +360,34 @@ function join(world: World, memberId: string, subscription: object) {
   ).toBe(true);
 }
 
+/** Sends a full heartbeat with a member's present epoch, and returns the member's holding after it. */
+function report(world: World, memberId: string, owned: PartitionSet, fields: object = {}) {
+  const holding = () => {
+    const group = world.coordinator.group("g");
+    const members = group?.type === "consumer" ? group.details().members : [];
+    return members.find((one) => one.memberId === memberId)?.holding ?? NO_HOLDING;
+  };
+  const all = { epoch: holding().epoch, names: ["a"], rebalanceMs: LONG_MS, owned: byTopic(owned) };
+  join(world, memberId, { ...all, ...fields });
+  return holding();
+}
+
+test.each([undefined, "i"])(
+  "a member that joins again (instance id %p) is doubted like a new one when it repeats its empty report",
+  (instanceId) => {
+    const world = new World();
+    const { assigned } = report(world, "a", NO_PARTITIONS, { instanceId });
+    report(world, "a", assigned, { instanceId });
+    if (instanceId) report(world, "a", assigned, { instanceId, epoch: -2 });
+    const returned = instanceId ? "a2" : "a";
+    report(world, returned, NO_PARTITIONS, { instanceId, epoch: 0 });
+    report(world, "b", NO_PARTITIONS);
+    report(world, returned, NO_PARTITIONS, { instanceId, owned: undefined });
+    expect(report(world, returned, NO_PARTITIONS, { instanceId }).revoking.size).toBe(2);
+    expect(report(world, "b", NO_PARTITIONS).assigned.size).toBe(0);
+  },
+);
+
 test("a heartbeat shares a limited number of matches, and the other members find their own", () => {
   const world = new World();
   for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });

@@ -513,16 +513,18 @@ export class ConsumerGroup {
 
   /**
    * Why a member may not commit or read offsets. Its epoch can rise while a commit is on its way, which fences it only for
-   * partitions that it has lost. @param committed Those of a commit.
+   * partitions that it has not owned since. @param committed Those of a commit.
    */
   commitError(caller: Caller, committed: readonly NamedPartitions[] = []): GroupError | undefined {
     const member = this.#roster.find({ ...caller, instanceId: undefined });
     if (member === undefined)
       return this.#roster.find(caller) ? "fencedInstanceId" : "unknownMemberId";
     const { holding, statement } = member;
-    const isByPartition = caller.generation < holding.epoch && statement.classic === undefined;
-    const partitions = numberedPartitions(isByPartition ? committed : [], this.#catalog);
-    if (mayCommit(holding, caller.generation, partitions)) return undefined;
+    const isOlder = caller.generation < holding.epoch;
+    const partitions = numberedPartitions(isOlder ? committed : [], this.#catalog);
+    // A classic member that has lost any partition is fenced for all.
+    const isFenced = statement.classic && !mayCommit(holding, caller.generation, NO_PARTITIONS);
+    if (!isFenced && mayCommit(holding, caller.generation, partitions)) return undefined;
     return statement.classic ? "illegalGeneration" : "staleMemberEpoch";
   }
 

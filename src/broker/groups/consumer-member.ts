@@ -85,9 +85,9 @@ export interface Holding {
   readonly epoch: number;
   /** The epoch that it sent when it got this one. It sends that again if the answer was lost. */
   readonly knownEpoch: number;
-  /** It has given up no partition since this epoch, so its commits with that epoch or a later one are valid. */
+  /** It has given up no partition since this epoch. It is the first valid one for the owned partitions that `keptSince` lacks. */
   readonly keptEpoch: number;
-  /** The partitions that it has owned since before `keptEpoch`, each with the first epoch that is valid for it (KIP-1251). */
+  /** The partitions that it got before or after `keptEpoch`, each with the first epoch that is valid for it (KIP-1251). */
   readonly keptSince: ReadonlyMap<number, number>;
   /** While it stays in this epoch, its last report had none of `revoking`, but may have crossed their assignment. */
   readonly disownedEpoch?: number | undefined;
@@ -114,20 +114,27 @@ export const NO_HOLDING: Holding = {
 export function holdingAfter(old: Holding, change: Partial<Holding>): Holding {
   const next = { ...old, ...change };
   const lost = old.assigned.difference(next.assigned).union(old.revoking).difference(next.revoking);
-  if (lost.size === 0) return next;
+  // A holding without an epoch is new, or is being restored with the epochs that it had.
+  const gained = old.epoch === 0 ? NO_PARTITIONS : next.assigned.difference(old.assigned);
+  if (lost.size + gained.size === 0) return next;
+  const keptEpoch = lost.size > 0 ? old.epoch + 1 : next.keptEpoch;
   const keptSince = new Map<number, number>();
-  for (const key of old.assigned.union(old.revoking).difference(lost))
-    keptSince.set(key, old.keptSince.get(key) ?? old.keptEpoch);
-  return { ...next, keptEpoch: old.epoch + 1, keptSince };
+  for (const key of old.assigned.union(old.revoking).difference(lost)) {
+    const since = old.keptSince.get(key) ?? old.keptEpoch;
+    if (since !== keptEpoch) keptSince.set(key, since);
+  }
+  if (next.epoch > keptEpoch) for (const key of gained) keptSince.set(key, next.epoch);
+  return { ...next, keptEpoch, keptSince };
 }
 
-/** Whether a member may commit with an epoch. Without partitions, the epoch must be valid for all. */
+/** Whether a member may commit with an epoch. Without partitions, it must have given up none since. */
 export function mayCommit(holding: Holding, given: number, partitions: PartitionSet): boolean {
-  const { epoch, keptEpoch, keptSince, isAway } = holding;
+  const { epoch, keptEpoch, keptSince, isAway, assigned, revoking } = holding;
   if (isAway || given > epoch) return false;
-  if (given >= Math.min(epoch, keptEpoch)) return true;
-  const isKept = (key: number): boolean => given >= (keptSince.get(key) ?? Infinity);
-  return partitions.size > 0 && partitions.values().every(isKept);
+  if (given === epoch) return true;
+  const isKept = (key: number): boolean =>
+    (assigned.has(key) || revoking.has(key)) && given >= (keptSince.get(key) ?? keptEpoch);
+  return partitions.size > 0 ? partitions.values().every(isKept) : given >= keptEpoch;
 }
 
 const HOLDING_MARK = 255;

@@ -171,7 +171,7 @@ export class ConsumerRoster {
     this.#own(seat, -1);
     seat.holding = holdingAfter(seat.holding, change);
     seat.holdingRow = encodeHolding(seat.holding);
-    // `fits` leaves no room for the epochs of partitions. Without them, more commits are stale.
+    // `fits` leaves no room for the epochs of partitions. Without them, `keptEpoch` counts for all.
     if (seat.holdingRow.length > this.#tuning.memberBytesMax) {
       seat.holding = { ...seat.holding, keptSince: NO_HOLDING.keptSince };
       seat.holdingRow = encodeHolding(seat.holding);

@@ -388,6 +388,33 @@ test.each([undefined, "i"])(
   },
 );
 
+test("an older epoch commits only partitions that the member has owned since", () => {
+  const world = new World();
+  const first = report(world, "a", NO_PARTITIONS);
+  report(world, "b", NO_PARTITIONS);
+  const { assigned: kept, revoking: lost } = report(world, "a", first.assigned);
+  report(world, "a", kept);
+  report(world, "c", NO_PARTITIONS, { names: ["b"] });
+  expect(report(world, "a", kept).epoch).toBe(4);
+  const validEpochs = (partitions: PartitionSet) => {
+    const group = world.coordinator.group("g");
+    const named = namedPartitions(partitions, world.catalog);
+    const caller = { group: "g", memberId: "a", instanceId: undefined };
+    return [2, 3, 4, 5].filter(
+      (generation) =>
+        group?.type === "consumer" && !group.commitError({ ...caller, generation }, named),
+    );
+  };
+  const verdicts = () => [kept, lost, first.assigned, NO_PARTITIONS].map(validEpochs);
+  expect(verdicts()).toEqual([[2, 3, 4], [4], [4], [3, 4]]);
+  report(world, "b", NO_PARTITIONS, { epoch: -1 });
+  expect(report(world, "a", kept).assigned).toEqual(first.assigned);
+  const afterReturn = [[2, 3, 4, 5], [5], [5], [3, 4, 5]];
+  expect(verdicts()).toEqual(afterReturn);
+  world.changeLeader();
+  expect(verdicts()).toEqual(afterReturn);
+});
+
 test("a heartbeat shares a limited number of matches, and the other members find their own", () => {
   const world = new World();
   for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });

@@ -97,8 +97,10 @@ export interface BrokerTuning {
   readonly assignStepsMax: number;
   /** Maximum characters of a subscription's pattern with its repetitions written out. */
   readonly patternSizeMax: number;
-  /** The work after which a heartbeat stops testing topics: instructions of the pattern times characters of names. */
+  /** The work after which one step of a search stops testing topics: instructions of the pattern times characters of names. */
   readonly patternStepsMax: number;
+  /** Milliseconds between two such steps that the leader takes without a heartbeat, for all groups together. */
+  readonly patternPauseMs: number;
   /** Milliseconds for which a group is remembered after its last member, and the most such groups. */
   readonly emptyGroupMs: number;
   readonly emptyGroupsMax: number;
@@ -281,6 +283,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   assignStepsMax: 200_000,
   patternSizeMax: 2000,
   patternStepsMax: 250_000,
+  patternPauseMs: 150,
   emptyGroupMs: 600_000,
   emptyGroupsMax: 10_000,
   emptyGroupsPerScan: 16,

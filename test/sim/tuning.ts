@@ -126,6 +126,7 @@ const BROKER: Choices<BrokerTuning> = {
   assignStepsMax: [],
   patternSizeMax: [],
   patternStepsMax: [],
+  patternPauseMs: [],
   pausedKeysMax: [1],
   pausedKeyCharsMax: [],
   sessionScanMs: [],

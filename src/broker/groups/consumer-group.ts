@@ -59,7 +59,7 @@ import {
   partitionSetOf,
   type ReadableTopic,
 } from "./partition-sets.ts";
-import { searchTopics } from "./topic-patterns.ts";
+import { nextSearcher, type SearchStep, searchStep, sparedBy } from "./pattern-search.ts";
 
 /** The limits and times of groups of both protocols. */
 export type ConsumerTuning = ClassicTuning &
@@ -70,6 +70,7 @@ export type ConsumerTuning = ClassicTuning &
     | "assignedItemsPerMs"
     | "assignStepsMax"
     | "patternStepsMax"
+    | "patternPauseMs"
   >;
 
 /** What the log stores of a group besides its members, as JSON. */
@@ -260,11 +261,12 @@ export class ConsumerGroup {
       names.reduce((sum, { length }) => sum + length, 0) <= this.#tuning.memberBytesMax;
     if (!areShort(beat.names) && !areShort([...new Set(beat.names)]))
       return fail("messageTooLarge");
-    const { statement, searchedId, isSearching } = this.#search(beat, old, allowance);
+    const stated = statementAfter(beat, old?.statement);
+    const { statement, progress } = this.#search(stated, old, allowance);
     const limit = roster.limitError(statement, old, allowance.hasRoom);
     if (limit !== undefined) return fail(limit);
     const member = this.#seat(beat.memberId, statement, old);
-    Object.assign(member, { searchedId, allowance });
+    Object.assign(member, progress, { allowance });
     if (beat.epoch === EPOCH.join) member.hasTakenUp = false;
     this.#unaware.delete(member.memberId);
     if (old !== undefined && member !== old) this.#shareMatches(member, old, nowMs);
@@ -276,7 +278,7 @@ export class ConsumerGroup {
     const mustTell = isFull || epoch !== beat.epoch || !member.isTold;
     member.isTold = true;
     const { consumerBeatMs, consumerHurriedBeatMs } = this.#tuning;
-    const isHurried = beat.mayHurry && (isSearching || !this.#isSettled(member));
+    const isHurried = beat.mayHurry && (member.isSearching || !this.#isSettled(member));
     const beatMs = isHurried ? consumerHurriedBeatMs : consumerBeatMs;
     return succeed({
       epoch,
@@ -308,27 +310,30 @@ export class ConsumerGroup {
     return isValid ? undefined : "fencedMemberEpoch";
   }
 
-  /** The statement after a heartbeat, whose pattern is tested on some more topics. */
-  #search(beat: Beat, old: Member | undefined, { scope, isTaken }: Allowance) {
-    const stated = statementAfter(beat, old?.statement);
-    if (stated.pattern === "") return { statement: stated, searchedId: 0, isSearching: false };
-    // The search has passed over matches that the member's earlier rights did not cover.
-    const isSame = stated.pattern === old?.statement.pattern && scope === old.allowance?.scope;
-    const fromId = isSame ? old.searchedId : 0;
-    const topics = this.#catalog.after(fromId);
-    const { found, tested } = searchTopics(stated.pattern, topics, this.#tuning.patternStepsMax);
-    const known = [...stated.matched, ...(stated.awaited ?? []), ...found.map(({ name }) => name)];
-    const names = [...new Set(known)]
-      .filter((name) => this.#catalog.byName(name) !== undefined && hasName(scope, name))
-      .sort();
-    const { matched = [], awaited } = Object.groupBy(names, (name) =>
-      isTaken(name) ? "awaited" : "matched",
-    );
-    return {
-      statement: { ...stated, matched, awaited },
-      searchedId: topics[tested - 1]?.id ?? fromId,
-      isSearching: tested < topics.length,
-    };
+  /** Whether a member's pattern has topics left to test. */
+  isSearching(identity: Identity): boolean {
+    return this.#roster.find(identity)?.isSearching ?? false;
+  }
+
+  /** Takes one step of a search that a heartbeat has left unfinished. False: there is none. */
+  searchOn(nowMs: number): boolean {
+    const old = nextSearcher(this.#roster.all());
+    if (old?.allowance === undefined) return false;
+    const step = this.#search(old.statement, old, old.allowance);
+    if (this.#roster.limitError(step.statement, old, true) !== undefined) {
+      // Its next heartbeat repeats this step, and gets the error.
+      old.isSearching = false;
+      return true;
+    }
+    const member = this.#seat(old.memberId, step.statement, old);
+    if (member !== old) this.#shareMatches(member, old, nowMs);
+    for (const one of [member, ...sparedBy(step, member, this.#roster.all())])
+      Object.assign(one, step.progress);
+    return true;
+  }
+
+  #search(stated: Statement, old: Member | undefined, allowance: Allowance): SearchStep {
+    return searchStep(stated, old, allowance, this.#catalog, this.#tuning.patternStepsMax);
   }
 
   /** Gives new matches to the other members with the pattern too. The finder would otherwise get all partitions, and revoke most. */

@@ -40,6 +40,8 @@ export interface Member {
   isTold: boolean;
   /** The id of the last topic that its pattern was tested on. */
   searchedId: number;
+  /** Whether the last step of that search has left topics untested. */
+  isSearching: boolean;
   /** That of its last heartbeat to this leader. */
   allowance?: Allowance;
 }
@@ -146,6 +148,7 @@ export class ConsumerRoster {
       hasTakenUp: false,
       isTold: false,
       searchedId: 0,
+      isSearching: false,
       ...old,
       memberId,
       statement,

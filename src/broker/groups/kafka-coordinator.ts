@@ -61,6 +61,9 @@ export class KafkaCoordinator {
   readonly #vacancies: SharedLimit;
   /** The full names of the groups of both kinds, by their plain name. */
   readonly #namesakes = new Map<string, Set<string>>();
+  /** Groups in which the search of a pattern may be unfinished, in the order of their turns. */
+  readonly #searching = new Set<string>();
+  #searchMs = 0;
   #scanMs = 0;
 
   constructor(tuning: ConsumerTuning, host: Host) {
@@ -167,6 +170,7 @@ export class KafkaCoordinator {
     const answer = group.beat(beat, allowance, nowMs);
     // A refused join leaves no group behind, and no empty one changes its protocol.
     if (answer.ok || !group.isVacant) this.#keep(name, group, nowMs);
+    if (group.isSearching(beat)) this.#searching.add(name);
     return answer;
   }
 
@@ -221,6 +225,7 @@ export class KafkaCoordinator {
       if (group.isVacant) this.#vacate(name, group, nowMs);
       else this.#downgrade(name, nowMs);
     }
+    this.#searchOn(nowMs);
     for (const name of this.#vacancies.surplus(this.#vacant.keys(), (one) => this.scopeOf(one)))
       this.forget(name);
     let looks = 0;
@@ -231,11 +236,25 @@ export class KafkaCoordinator {
     }
   }
 
+  /** One step for all groups together, so that no number of patterns can occupy the leader. */
+  #searchOn(nowMs: number): void {
+    if (nowMs < this.#searchMs) return;
+    this.#searchMs = nowMs + this.#tuning.patternPauseMs;
+    for (const name of this.#searching) {
+      const group = this.#active.get(name);
+      this.#searching.delete(name);
+      if (group?.type !== "consumer" || !group.searchOn(nowMs)) continue;
+      this.#searching.add(name);
+      return;
+    }
+  }
+
   /** Forgets all groups, because this node is no longer the leader. Requests that wait get `notCoordinator`. */
   end(): void {
     for (const group of this.#active.values()) group.end("notCoordinator");
     this.#active.clear();
     this.#vacant.clear();
     this.#namesakes.clear();
+    this.#searching.clear();
   }
 }

@@ -1,5 +1,5 @@
 // Finds the topics of a subscription by regular expression. The syntax is RE2's, as in Kafka, and matching takes linear time.
-// The size of a pattern and the work of one heartbeat are limited, so that no pattern stalls the node.
+// The size of a pattern and the work of one step of its search are limited, so that no pattern stalls the node.
 
 import { RE2JS, RE2JSException } from "re2js";
 import type { ReadableTopic } from "./partition-sets.ts";

@@ -415,6 +415,35 @@ test("an older epoch commits only partitions that the member has owned since", (
   expect(verdicts()).toEqual(afterReturn);
 });
 
+test("a search goes on between heartbeats, with one step at a time for all groups and members", () => {
+  const world = new World();
+  const pattern = "(a?){400}b.*";
+  // Each of these names takes a whole step.
+  const names = Array.from({ length: 12 }, (_, i) => `${i}`.padStart(249, i % 6 === 5 ? "b" : "c"));
+  world.topics.push(...names.map((name, i) => ({ id: 3 + i, name, partitions: 1 })));
+  const joinAll = () => {
+    for (const group of ["g", "h"])
+      for (const memberId of ["a", "b", "c"])
+        join(world, memberId, { group, pattern, rebalanceMs: LONG_MS });
+  };
+  const readersAfter = (pauses: number) => {
+    for (let i = 0; i < pauses; i++) {
+      world.nowMs += BROKER_TUNING.patternPauseMs;
+      world.coordinator.tick(world.nowMs);
+    }
+    return ["g", "h"].map((group) => world.coordinator.group(group)?.readers(names[11]!));
+  };
+  joinAll();
+  expect(readersAfter(20)).toEqual([0, 0]);
+  expect(readersAfter(1)).toEqual([3, 0]);
+  expect(readersAfter(1)).toEqual([3, 3]);
+  world.changeLeader();
+  joinAll();
+  // Only the first group is restored. It keeps its matches while it searches again.
+  expect(readersAfter(2)).toEqual([3, 0]);
+  expect(readersAfter(20)).toEqual([3, 3]);
+});
+
 test("a heartbeat shares a limited number of matches, and the other members find their own", () => {
   const world = new World();
   for (let i = 0; i < 100; i++) join(world, `m${i}`, { pattern: "t.*" });

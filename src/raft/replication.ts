@@ -175,9 +175,10 @@ export function forgetFollower(state: RaftState, nodeId: string): void {
   const progress = state.progress.get(nodeId);
   if (progress === undefined || nodeId === state.nodeId) return;
   progress.matchIndex = 0;
-  progress.pendingSnapshot = 0;
-  progress.becomeProbe();
   progress.sentCommitIndex = 0;
+  // A snapshot relies on nothing in the follower's log, and would otherwise begin again.
+  if (progress.state === "snapshot") return;
+  progress.becomeProbe();
   progress.nextIndex = state.lastIndex + 1;
   progress.wantAppend();
 }

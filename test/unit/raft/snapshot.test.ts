@@ -90,6 +90,16 @@ describe("a leader", () => {
     expect(nextAppend(state, "b")).toMatchObject(expected);
   });
 
+  test("a transfer goes on when the follower's log is forgotten", () => {
+    const state = compacted();
+    step(state, { kind: "snapshotStarted", to: "b", index: 7 });
+    step(state, { kind: "forget", nodeId: "b" });
+    receive(state, { kind: "heartbeatReply", from: "b", to: "a", term: 5, round: 0 });
+
+    expect(nextAppend(state, "b")).toBeUndefined();
+    expect(state.progress.get("b")).toMatchObject({ matchIndex: 0, pendingSnapshot: 7 });
+  });
+
   test("entries follow a transfer that succeeds after it was given up", () => {
     const state = compacted();
     step(state, { kind: "snapshotStarted", to: "b", index: 7 });

@@ -236,6 +236,13 @@ describe("transactional ids", () => {
     expect(await take(a, "sink")).toBe(0);
   });
 
+  test("that a token cannot fence stop it, also if it could take a narrower one", async () => {
+    await using scene = await startScene({ env });
+    const [wide, c, bc] = await clients(scene, "wide", "c", "bc");
+    const taken = [await take(wide, "sink"), await take(c, "sink"), await take(bc, "sink")];
+    expect(taken).toEqual([0, 0, 53]);
+  });
+
   test("that have had no transaction never run beside a later producer", async () => {
     await using scene = await startScene({ env });
     const [wide, a, bc] = await clients(scene, "wide", "a", "bc");

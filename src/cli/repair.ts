@@ -74,7 +74,7 @@ function linesOf(plan: Omit<RepairPlan, "apply">, { style }: Voice): readonly st
     ...(plan.abortedTransactions === 0
       ? []
       : [
-          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and no reader gets their records`,
+          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and their records on the disk are hidden`,
         ]),
     ...(skippedOffsets === 0
       ? []

@@ -35,7 +35,7 @@ export interface Gap {
 /** Collects what a repair finds in a damaged data directory. The log's commands must be added in log order. */
 export class RepairNotes {
   readonly outline = new StateOutline();
-  readonly transactions = new TransactionTally((key) => this.#floorOf(key));
+  readonly transactions = new TransactionTally((topicId) => !this.outline.topics.has(topicId));
   /** The end of the base, once it is taken whole. Older entries are read only to index them. */
   baseIndex = 0;
   /** The problems that the repair found in the data directory, one sentence each. */
@@ -99,13 +99,6 @@ export class RepairNotes {
     return writer.written();
   }
 
-  /** The first offset of a partition that is neither deleted nor packed; `Infinity` if its topic is deleted. */
-  #floorOf(key: number): number {
-    const { outline } = this;
-    if (outline.topicAt(key) === undefined) return Infinity;
-    return Math.max(outline.floors.get(key) ?? 0, outline.packed.endOf(key));
-  }
-
   /** Writes the commands with which the repair replaces lost ones. Call after all commands of the log were added. */
   finish(): void {
     for (const { into, command } of this.#created.values()) add(into, command);
@@ -113,7 +106,8 @@ export class RepairNotes {
 
   /** Notes lost records of a partition. Those that were already deleted or packed do not count. */
   lose({ key, from, to }: Gap): void {
-    const firstOffset = Math.max(from, this.#floorOf(key));
+    const { floors, packed } = this.outline;
+    const firstOffset = Math.max(from, floors.get(key) ?? 0, packed.endOf(key));
     const topic = this.outline.topicAt(key)?.name;
     if (topic === undefined || to <= firstOffset) return;
     const partition = key % PARTITIONS_PER_TOPIC_MAX;

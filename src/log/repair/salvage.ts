@@ -101,11 +101,7 @@ export class Salvage {
   /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
   readonly missing: MissingRecords[] = [];
   readonly #packed = new PackedTally();
-  readonly #transactions = new TransactionTally((key) =>
-    this.#isDeleted(Math.floor(key / PARTITIONS_PER_TOPIC_MAX))
-      ? Infinity
-      : (this.#floors.get(key) ?? 0),
-  );
+  readonly #transactions = new TransactionTally((topicId) => this.#isDeleted(topicId));
   readonly #files: SalvageableFiles;
   readonly #readable: ReadableFiles;
   readonly #names = new Map<number, string>();

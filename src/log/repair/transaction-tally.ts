@@ -11,6 +11,7 @@ import {
   keyedTableOf,
   keyedValueOf,
 } from "../../model/keyed-commands.ts";
+import { decodePackedEnd } from "../../model/pack-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
   decodeRange,
@@ -47,18 +48,25 @@ export class TransactionTally {
   readonly #ranges = new Map<number, Table<TransactionRange>>();
   readonly #committed = new Set<number>();
   readonly #uncommitted = new Map<number, AbortedRuns>();
-  readonly #floorOf: (key: number) => number;
+  /** By partition key: the offsets below which records were deleted or packed, each with the log index of that. */
+  readonly #floors = new Map<number, { readonly offset: number; readonly index: number }[]>();
+  readonly #isDeleted: (topicId: number) => boolean;
   #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
   #baseIndex = 0;
 
-  /** @param floorOf The first offset of a partition that is neither deleted nor packed; `Infinity` if its topic is deleted. */
-  constructor(floorOf: (key: number) => number) {
-    this.#floorOf = floorOf;
+  constructor(isDeleted: (topicId: number) => boolean) {
+    this.#isDeleted = isDeleted;
   }
 
   take(item: CommandCursor, index: number, isSaved: boolean): void {
+    if (index <= this.#baseIndex) return;
+    const offset = floorIn(item);
+    if (offset > 0) {
+      const place = partitionKey(item.topicId, item.partition);
+      this.#floors.getOrInsertComputed(place, () => []).push({ offset, index });
+    }
     const isSet = item.kind === COMMAND.keyedSet;
-    if ((!isSet && item.kind !== COMMAND.keyedRemoved) || index <= this.#baseIndex) return;
+    if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
     const table = keyedTableOf(item);
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
     const { key, topicId, partition } = keyedPlaceOf(item);
@@ -88,25 +96,29 @@ export class TransactionTally {
       for (const [number, { savedAt }] of table) if (savedAt < baseIndex) table.delete(number);
   }
 
-  /** The ranges of each partition in order, without those that were joined to an earlier one or removed with their records. */
+  /** The ranges of each partition in order, without those that were joined to an earlier one or removed after their records. */
   #settle(): ReadonlyMap<number, readonly Hiding[]> {
     if (this.#hiding !== undefined) return this.#hiding;
     const all = new Map<number, Hiding[]>();
     for (const [key, table] of this.#ranges) {
+      if (this.#isDeleted(Math.floor(key / PARTITIONS_PER_TOPIC_MAX))) continue;
       const known = [...table.values()].flatMap(({ value, removedAt }) =>
         value === undefined ? [] : { ...value, removedAt },
       );
+      /** The earliest is last. Those that end before the present range are dropped. */
+      const floors = (this.#floors.get(key) ?? []).sort((left, right) => right.index - left.index);
       const hiding: Hiding[] = [];
-      const floor = this.#floorOf(key);
       let end = 0;
       for (const range of known.sort((left, right) => left.first - right.first)) {
-        if (range.next <= end) continue;
-        end = range.next;
-        if (floor === Infinity || (range.removedAt > 0 && end <= floor)) continue;
+        const { next, number, removedAt } = range;
+        if (next <= end) continue;
+        end = next;
+        while ((floors.at(-1)?.offset ?? Infinity) < next) floors.pop();
+        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) continue;
         hiding.push(range);
         // A committed transaction is removed after its ranges, and an aborted one before them.
-        const endedAt = this.#heads.get(range.number)?.removedAt ?? 0;
-        if (range.removedAt > 0 && range.removedAt <= endedAt) this.#committed.add(range.number);
+        const endedAt = this.#heads.get(number)?.removedAt ?? 0;
+        if (removedAt > 0 && removedAt <= endedAt) this.#committed.add(number);
       }
       all.set(key, hiding);
     }
@@ -142,15 +154,20 @@ export class TransactionTally {
    * has the tag of another log.
    */
   *commands(): Generator<KeyedCommand> {
+    const swept = new Set<number>();
     for (const [key, hiding] of this.#settle()) {
       const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
       const place = { topicId, partition: key % PARTITIONS_PER_TOPIC_MAX };
       for (const range of hiding) {
         const isCommitted = this.#committed.has(range.number);
-        if (isCommitted && range.removedAt === 0) yield rangeRemoved(place, range.first);
         if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
+        if (!isCommitted || range.removedAt > 0) continue;
+        yield rangeRemoved(place, range.first);
+        swept.add(range.number);
       }
     }
+    // The order of the removals must prove the commit to the next repair or export too.
+    for (const number of swept) yield transactionRemoved(number);
     const open = this.open();
     const newest = new Map(open.map((head) => [head.id, head]));
     for (const head of open)
@@ -158,4 +175,12 @@ export class TransactionTally {
         ? transactionSet({ ...head, logTag: NO_LOG_TAG })
         : transactionRemoved(head.number);
   }
+}
+
+/** The offset below which a command deletes or packs the records of a partition; 0 for any other command. */
+function floorIn(item: CommandCursor): number {
+  if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.packedUpTo)
+    return decodePackedEnd(keyedValueOf(item)).nextOffset;
+  const command = item.kind === COMMAND.floorRaised ? item.control() : undefined;
+  return command?.kind === "floorRaised" ? command.startOffset : 0;
 }

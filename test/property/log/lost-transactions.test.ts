@@ -11,7 +11,7 @@ import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
 
-const SEEDS = Array.from({ length: isLongRun ? 300 : 24 }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: isLongRun ? 300 : 26 }, (_, i) => i + 1);
 
 /** Runs transactions. Each has a group of its own, and notes the indexes of its entries. */
 function history(node: SimNode, topicId: number, prng: Prng) {
@@ -72,9 +72,9 @@ function loseEntries({ disk: { files }, replica }: SimNode, from: number, prng: 
   return lost;
 }
 
-function exported(node: SimNode): Set<string> {
+function exported(node: SimNode, topic?: string): Set<string> {
   const values = new Set<string>();
-  for (const records of new Salvage(node.disk.files).records())
+  for (const records of new Salvage(node.disk.files, { topic }).records())
     for (const at = new RecordCursor().open(records).skipTo(records.firstOffset); at.next(); )
       values.add(decodeText(records.bytes.subarray(at.valueStart, at.valueEnd)));
   return values;
@@ -105,6 +105,9 @@ test.each(SEEDS)(
     node.until(() => node.replica.state.transactions.openCount === 0);
     runFor(node, 2000);
     const repaired = exported(node);
+    node.rest();
+    // A second repair, and an export of one topic, know the first loss only from the saved state.
+    const saved = exported(node, "t");
 
     for (const { group, positioned, records, ended, isCommitted } of all) {
       const left = records.filter(
@@ -115,6 +118,7 @@ test.each(SEEDS)(
         node.broker.recordCount(topicId, partition, offset, offset + 1) === 1,
         salvaged.has(value),
         repaired.has(value),
+        saved.has(value),
       ]);
       const hasMoved = node.broker.groupOffsets(topicId, group)[0] !== undefined;
       if (hasMoved || isIntact(positioned)) seen.push(hasMoved);

@@ -235,10 +235,13 @@ export class ScheduleCalls {
       if (schedules.length === 0) client.nextMs = world.now + 100;
       else this.#send(client, { ...EMPTY_TRANSACTION, schedules, ack: "majority" });
     };
-    world.clients.reopen({ count: 1, pauseMs: 0, begin });
     const isQuiet = (): boolean => world.clients.isIdle && busy().length === 0;
-    world.until(isQuiet, FIRING_MS_MAX, "Schedules cannot be cancelled");
-    world.close();
+    // A request that its client has given up can still set a schedule while the cluster comes to rest.
+    do {
+      world.clients.reopen({ count: 1, pauseMs: 0, begin });
+      world.until(isQuiet, FIRING_MS_MAX, "Schedules cannot be cancelled");
+      world.close();
+    } while (busy().length > 0);
   }
 
   /** Starts a node on a restore to an index, with a clock that may be behind or far ahead. It must go on from that index. */

@@ -1,7 +1,6 @@
 // The one writer of files that replace others. Reclaiming, merging, purges and compaction by key choose records, and this writes
 // them to an archive, compressed at once where that pays. Then it updates the manifest, and removes the old files.
 
-import { assert } from "../../lib/assert.ts";
 import type { SieveOrder } from "../compaction/sieve-order.ts";
 import {
   COMPRESS_FILE,
@@ -248,7 +247,7 @@ export class Rewriter {
     room.use(stored.plus(this.#indexesOf([{ sequence }])));
     const bytes = files.map(fileName(sequence, "index"));
     const index = bytes && IndexFile.open(bytes, sequence, clusterId);
-    assert(index !== undefined, "An index that was just written must be readable");
+    if (index === undefined) throw new FileError("damaged", `Cannot read the index of ${name}`);
     const [firstIndex, lastIndex] = [olds[0]?.firstIndex ?? 0, olds.at(-1)?.chain.index ?? 0];
     const archive = openArchive({ sequence, firstIndex, lastIndex, validBytes }, index);
     return { ...archive, stored, isCompressed: compressed !== undefined };

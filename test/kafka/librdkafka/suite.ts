@@ -75,16 +75,19 @@ async function build(): Promise<void> {
 /** Starts a node with the files and settings through which the suite finds it. */
 async function startBroker(
   directory: string,
-  scenario: "default" | "noautocreate",
+  kind: "default" | "noautocreate" | "alone",
   slowness: string,
 ) {
-  const home = join(directory, scenario);
+  const scenario = kind === "alone" ? "default" : kind;
+  const home = join(directory, kind);
   mkdirSync(join(home, "bin"), { recursive: true });
   const address = `${HOST}:${freePorts(HOST, 1)[0]}`;
   const dataDir = join(home, "data");
   const env = {
     RF_KAFKA_PARTITIONS: "4",
     RF_AUTO_CREATE_TOPICS: scenario === "default" ? "1" : "0",
+    // Heartbeats come every third of this. At 3 s they would fall on the moment at which u_multiple destroys its consumers.
+    ...(kind === "alone" && { RF_KAFKA_CONSUMER_SESSION_MS: "8400" }),
   };
   const node = await startNode({ dataDir, args: ["--kafka", address], env });
   writeFileSync(
@@ -110,7 +113,7 @@ async function startBroker(
     },
     async [Symbol.asyncDispose]() {
       if (!node.isAlive())
-        console.log(`The ${scenario} node has ended: ${JSON.stringify(node.lines.at(-1))}`);
+        console.log(`The ${kind} node has ended: ${JSON.stringify(node.lines.at(-1))}`);
       await node[Symbol.asyncDispose]();
       writeFileSync(
         join(home, "node.log"),
@@ -166,10 +169,12 @@ let passed = 0;
 {
   await using usual = await startBroker(directory, "default", values.slowness);
   await using strict = await startBroker(directory, "noautocreate", values.slowness);
+  await using quiet = await startBroker(directory, "alone", values.slowness);
+  const nodeOf = ({ set }: Test) =>
+    set === "noautocreate" ? strict : set === "alone" ? quiet : usual;
   const work = async (queue: Test[]): Promise<void> => {
     for (let test = queue.shift(); test !== undefined; test = queue.shift())
-      if (await passes(test, (test.set === "noautocreate" ? strict : usual).env, directory))
-        passed += 1;
+      if (await passes(test, nodeOf(test).env, directory)) passed += 1;
   };
   const together = tests.filter(({ set }) => set !== "alone");
   await Promise.all(Array.from({ length: Number(values.jobs) }, () => work(together)));

@@ -111,10 +111,11 @@ export class RecordReads {
     const ends = request.includesOpen === true ? topic?.writtenOffset : topic?.nextOffset;
     const nextOffset = ends?.[partition] ?? 0;
     const isCold = this.isCold(topicId, partition, offset);
-    // Packs have holes for aborted records.
-    const ranges = isCold ? undefined : topic?.ranges.get(partition);
+    // Packs have holes for aborted records, but not for those of a transaction that a repair has aborted later.
+    const ranges = topic?.ranges.get(partition);
     const holeEnd = Math.min(nextOffset, offset + SLICE_OFFSETS_MAX);
-    const behind = offset < startOffset ? offset : (ranges?.abortedTo(offset, holeEnd) ?? offset);
+    const isLocal = offset >= startOffset && !isCold;
+    const behind = isLocal ? (ranges?.abortedTo(offset, holeEnd) ?? offset) : offset;
     if (behind > offset)
       return { slices: [holeSlice(offset, behind - offset, 0)], startOffset, nextOffset };
     const { transactions } = this.#replica.state;

@@ -74,7 +74,7 @@ function linesOf(plan: Omit<RepairPlan, "apply">, { style }: Voice): readonly st
     ...(plan.abortedTransactions === 0
       ? []
       : [
-          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and their records on the disk are hidden`,
+          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and their records are hidden`,
         ]),
     ...(skippedOffsets === 0
       ? []

@@ -3,10 +3,10 @@
 import { expect, test } from "bun:test";
 import { decodeText } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import { newEntryHeader, readEntryHeader, verifyEntry } from "../../../src/log/format/segment.ts";
 import { planRepair, Salvage } from "../../../src/log/mod.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { isLongRun } from "../../support/available.ts";
+import { loseEntries } from "../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
@@ -51,23 +51,12 @@ function history(node: SimNode, topicId: number, prng: Prng) {
   return all;
 }
 
-/** Damages runs of entries after the index `from`, and removes the tables of their files. Returns their indexes. */
-function loseEntries({ disk: { files }, replica }: SimNode, from: number, prng: Prng): Set<number> {
-  const [lost, header] = [new Set<number>(), newEntryHeader()];
+/** Chooses runs of entries after the index `from`. */
+function someEntries({ replica }: SimNode, from: number, prng: Prng): Set<number> {
+  const lost = new Set<number>();
   for (let runs = 1 + prng.below(6); runs > 0; runs--) {
     const first = from + 1 + prng.below(replica.appliedIndex - from - 4);
     for (let i = prng.below(3); i >= 0; i--) lost.add(first + i);
-  }
-  for (const name of files.list().filter((one) => one.endsWith(".log"))) {
-    const bytes = new Uint8Array(files.size(name));
-    files.read(name, 0, bytes);
-    const view = new DataView(bytes.buffer);
-    for (let at = 0; at + 64 < bytes.length; at += 8) {
-      if (!readEntryHeader(view, at, header) || !lost.has(header.index)) continue;
-      if (!verifyEntry(bytes, at, header)) continue;
-      files.write(name, at, new Uint8Array(24).fill(7));
-      for (const kind of ["index", "delta"]) files.remove(name.replace("log", kind));
-    }
   }
   return lost;
 }
@@ -96,7 +85,8 @@ test.each(SEEDS)(
     for (let i = 0; i < 3; i++) node.produce(topicId, "last", { partition: i });
     node.rest();
     const starts = [...node.replica.state.byId(topicId).startOffset];
-    const lost = loseEntries(node, from, prng);
+    const lost = someEntries(node, from, prng);
+    loseEntries(node.disk.files, lost);
     const isIntact = (indexes: number[]) => !indexes.some((index) => lost.has(index));
 
     const salvaged = exported(node);

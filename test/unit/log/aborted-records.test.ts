@@ -13,6 +13,7 @@ import { readManifest } from "../../../src/log/format/manifest.ts";
 import { planRepair, Salvage } from "../../../src/log/mod.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
+import { loseEntries } from "../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor, startTiering } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
@@ -223,6 +224,38 @@ test.each(["first half", "second half"])(
     expect(exported(node, "t").filter((value) => value.includes("half"))).toEqual([]);
   },
 );
+
+test("a transaction whose commit is lost is hidden in the bucket too", () => {
+  let node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
+  const [old, recent] = [node.topic("old"), node.topic("recent")];
+  const producer = new SimTransactor(() => node, "p");
+  producer.write(old, 0, ["first half"]);
+  const plain = Array.from({ length: 50 }, (_, i) => `${i}`.padEnd(2000, "."));
+  for (const text of plain) node.produce(old, text);
+  node.rest();
+  producer.write(recent, 0, ["second half"]);
+  const commit = node.replica.appliedIndex + 1;
+  producer.end(true);
+  node.until(() => node.replica.state.transactions.rangeCount === 0);
+  const lost = new Set([commit, commit + 1]);
+  expect(node.replica.appliedIndex).toBe(commit + 1);
+  const { objects } = startTiering(node, {}).store;
+  node.until(() => node.replica.state.byId(old).packedEnd[0] > 0);
+  for (const topic of [old, recent]) node.produce(topic, "last");
+  expect(node.texts(old)[0]).toBe("first half");
+
+  loseEntries(node.disk.files, lost);
+  const plan = planRepair(node.disk.files, () => 7000);
+  expect(plan.abortedTransactions).toBe(1);
+  plan.apply();
+  node = node.restarted(OPTIONS);
+  const { store } = startTiering(node, {});
+  for (const [name, bytes] of objects) store.objects.set(name, bytes);
+  node.until(() => node.replica.state.transactions.openCount === 0);
+
+  expect(node.texts(recent)).toEqual(["last"]);
+  expect(node.texts(old)).toEqual([...plain, "last"]);
+});
 
 test("a restored log aborts the open transaction, and fences its producer", () => {
   let node = SimNode.ready(simDisk(), OPTIONS);

@@ -2,6 +2,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { Prng } from "../../src/lib/prng.ts";
+import { REPLICA_TUNING } from "../../src/replica/tuning.ts";
 import { hasRing } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { preparedSegments } from "../support/process/data-directory.ts";
@@ -14,7 +15,7 @@ const CONNECTIONS = [1, 16, 64] as const;
 const WRITES = 1500;
 const TOPIC = "calls";
 const COUNTERS = ["ayder_log_sync_duration_seconds_count", "ayder_log_write_bytes_count"];
-/** Allowed number of extra system calls, made when the node saves its state or preallocates files. */
+/** Allowed number of extra system calls each time that the node saves its position, which it does by the clock. */
 const STRAY_CALLS_MAX = 4;
 
 const hasUring = await hasRing();
@@ -46,9 +47,11 @@ test.if(canTrace && hasUring)(
     for (const connections of CONNECTIONS) {
       await write(url, connections, connections);
       const [syncsBefore = 0, writesBefore = 0] = await metrics(url, COUNTERS);
+      const startMs = performance.now();
       const { counts } = await countCalls(pid);
       await write(url, connections, WRITES);
       const calls = await counts();
+      const saves = Math.ceil((performance.now() - startMs) / REPLICA_TUNING.positionSaveMs);
       const [syncsAfter = 0, writesAfter = 0] = await metrics(url, COUNTERS);
       const syncs = syncsAfter - syncsBefore;
       const writes = writesAfter - writesBefore;
@@ -66,7 +69,7 @@ test.if(canTrace && hasUring)(
 
       // Allow one extra sync: at each measurement, the idle node may be appending the log marker that its last write is synced.
       expect(Math.abs(syncs - writes)).toBeLessThanOrEqual(1);
-      expect(blocking).toBeLessThanOrEqual(STRAY_CALLS_MAX);
+      expect(blocking).toBeLessThanOrEqual(saves * STRAY_CALLS_MAX);
       // Allow a small difference: strace attaches shortly after the first measurement, and detaches shortly before the last one.
       expect(Math.abs(enters - syncs)).toBeLessThanOrEqual(10 + syncs * 0.02);
     }

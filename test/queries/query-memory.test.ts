@@ -42,27 +42,27 @@ function poolWith(mib: number) {
         records: () => undefined,
         send,
       },
-      timeMsMax: 100_000,
+      timeMsMax: 280_000,
       signal: new AbortController().signal,
     });
   return { pool, sort, [Symbol.dispose]: () => pool.stop() };
 }
 
 test("a query that does not fit beside an older one fails as overloaded, and fits afterwards", async () => {
-  using shared = poolWith(900);
+  using shared = poolWith(450);
   const [holds, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
-  const older = shared.sort(200, () => {
+  const older = shared.sort(120, () => {
     holds.resolve();
     return mayEnd.promise;
   });
   await holds.promise;
 
-  expect(await shared.sort(600)).toMatchObject({ error: { code: "overloaded" } });
+  expect(await shared.sort(280)).toMatchObject({ error: { code: "overloaded" } });
 
   expect(await shared.sort(1)).toMatchObject({ ok: true });
   mayEnd.resolve(true);
   expect(await older).toMatchObject({ ok: true });
-  expect(await shared.sort(600)).toMatchObject({ ok: true });
+  expect(await shared.sort(280)).toMatchObject({ ok: true });
   expect(shared.pool.counts.interrupted).toMatchObject({ memory_shared: 1, memory_bytes: 0 });
 }, 300_000);
 

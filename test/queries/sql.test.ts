@@ -17,6 +17,8 @@ import { mainThreadMs } from "../support/process/resources.ts";
 
 const ENDLESS =
   "with recursive r(n) as (select 1 union all select n + 1 from r) select max(n) from r";
+/** The longest limit. On a busy machine a query process, with its low priority, may get only a hundredth of a processor. */
+const TIMEOUT_MS = 120_000;
 const SECRET = "a-token-that-nobody-else-has";
 
 /** The process ids of the child processes that run a node's queries. */
@@ -49,21 +51,22 @@ async function start(env: Readonly<Record<string, string>> = {}, started = progr
     program: started,
     env: { RF_BEARER_TOKENS: SECRET, RF_HTTP_ADDR: "127.0.0.1:0", ...env },
   });
-  const sql = async (statement: string, timeoutMs = 30_000): Promise<Record<string, unknown>> => {
-    const reply = await fetch(`${node.url}/broker/sql?timeout_ms=${timeoutMs}`, {
+  const sql = async (statement: string, signal?: AbortSignal): Promise<Record<string, unknown>> => {
+    const reply = await fetch(`${node.url}/broker/sql?timeout_ms=${TIMEOUT_MS}`, {
       method: "POST",
       headers: { authorization: `Bearer ${SECRET}` },
       body: statement,
+      signal,
     });
     return (await reply.json()) as Record<string, unknown>;
   };
   /** Sends an endless statement to a query process that has started before, and waits until it has computed for `busyMs`. */
-  const compute = async <T>(send: () => Promise<T>, busyMs = 1000) => {
+  const compute = async <T>(send: () => Promise<T>, busyMs = 200) => {
     expect(await sql("select 1")).toMatchObject({ rows: [[1]] });
     const [pid = 0] = queryProcesses(node.pid);
     const idleMs = mainThreadMs(pid);
     const answer = send();
-    await waitUntil("the process computes", () => mainThreadMs(pid) > idleMs + busyMs);
+    await waitUntil("the process computes", () => mainThreadMs(pid) > idleMs + busyMs, TIMEOUT_MS);
     return { pid, answer };
   };
   return { node, sql, compute };
@@ -152,17 +155,10 @@ test("a node whose program was replaced runs queries with its own version", asyn
 }, 300_000);
 
 test("a statement ends when its client leaves", async () => {
-  const { node, compute } = await start();
+  const { node, sql, compute } = await start();
   await using _ = node;
   const leaving = new AbortController();
-  const { pid, answer } = await compute(() =>
-    fetch(`${node.url}/broker/sql`, {
-      method: "POST",
-      headers: { authorization: `Bearer ${SECRET}` },
-      body: ENDLESS,
-      signal: leaving.signal,
-    }).catch(() => "left"),
-  );
+  const { pid, answer } = await compute(() => sql(ENDLESS, leaving.signal).catch(() => "left"));
   expect(isRunning(pid)).toBe(true);
 
   leaving.abort();

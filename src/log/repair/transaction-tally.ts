@@ -18,6 +18,7 @@ import {
   decodeTransaction,
   NO_LOG_TAG,
   numberIn,
+  type PartitionPlace,
   rangeRemoved,
   rangeSet,
   type TransactionHead,
@@ -51,6 +52,8 @@ export class TransactionTally {
   /** By partition key: the offsets below which records were deleted or packed, each with the log index of that. */
   readonly #floors = new Map<number, { readonly offset: number; readonly index: number }[]>();
   readonly #isDeleted: (topicId: number) => boolean;
+  /** The ranges that were removed when their records were already deleted or packed, by the number of their transaction. */
+  readonly #freed = new Map<number, (readonly [key: number, range: TransactionRange])[]>();
   #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
   #baseIndex = 0;
 
@@ -101,7 +104,7 @@ export class TransactionTally {
     if (this.#hiding !== undefined) return this.#hiding;
     const all = new Map<number, Hiding[]>();
     for (const [key, table] of this.#ranges) {
-      if (this.#isDeleted(Math.floor(key / PARTITIONS_PER_TOPIC_MAX))) continue;
+      if (this.#isDeleted(placeOf(key).topicId)) continue;
       const known = [...table.values()].flatMap(({ value, removedAt }) =>
         value === undefined ? [] : { ...value, removedAt },
       );
@@ -114,7 +117,10 @@ export class TransactionTally {
         if (next <= end) continue;
         end = next;
         while ((floors.at(-1)?.offset ?? Infinity) < next) floors.pop();
-        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) continue;
+        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) {
+          this.#freed.getOrInsertComputed(number, () => []).push([key, range]);
+          continue;
+        }
         hiding.push(range);
         // A committed transaction is removed after its ranges, and an aborted one before them.
         const endedAt = this.#heads.get(number)?.removedAt ?? 0;
@@ -152,13 +158,15 @@ export class TransactionTally {
   /**
    * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
    * has the tag of another log.
+   * @param holding The numbers of the transactions that still hold offsets of groups.
    */
-  *commands(): Generator<KeyedCommand> {
-    const swept = new Set<number>();
+  *commands(holding: Iterable<number>): Generator<KeyedCommand> {
+    const [swept, open] = [new Set<number>(), this.open()];
+    const unfinished = new Set([...holding, ...open.map(({ number }) => number)]);
     for (const [key, hiding] of this.#settle()) {
-      const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
-      const place = { topicId, partition: key % PARTITIONS_PER_TOPIC_MAX };
+      const place = placeOf(key);
       for (const range of hiding) {
+        unfinished.add(range.number);
         const isCommitted = this.#committed.has(range.number);
         if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
         if (!isCommitted || range.removedAt > 0) continue;
@@ -166,9 +174,11 @@ export class TransactionTally {
         swept.add(range.number);
       }
     }
+    // A state file does not tell whether such a range was swept after a commit that is lost. Then a pack has its records.
+    for (const number of unfinished.difference(this.#committed))
+      for (const [key, range] of this.#freed.get(number) ?? []) yield rangeSet(placeOf(key), range);
     // The order of the removals must prove the commit to the next repair or export too.
     for (const number of swept) yield transactionRemoved(number);
-    const open = this.open();
     const newest = new Map(open.map((head) => [head.id, head]));
     for (const head of open)
       yield newest.get(head.id) === head
@@ -176,6 +186,11 @@ export class TransactionTally {
         : transactionRemoved(head.number);
   }
 }
+
+const placeOf = (key: number): PartitionPlace => ({
+  topicId: Math.floor(key / PARTITIONS_PER_TOPIC_MAX),
+  partition: key % PARTITIONS_PER_TOPIC_MAX,
+});
 
 /** The offset below which a command deletes or packs the records of a partition; 0 for any other command. */
 function floorIn(item: CommandCursor): number {

@@ -1,6 +1,7 @@
 // What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export, restore and repair.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { RangeSweeper } from "../../../src/broker/kafka/range-sweeper.ts";
 import { decodeText } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { succeed } from "../../../src/lib/result.ts";
@@ -225,37 +226,68 @@ test.each(["first half", "second half"])(
   },
 );
 
-test("a transaction whose commit is lost is hidden in the bucket too", () => {
-  let node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
-  const [old, recent] = [node.topic("old"), node.topic("recent")];
-  const producer = new SimTransactor(() => node, "p");
-  producer.write(old, 0, ["first half"]);
-  const plain = Array.from({ length: 50 }, (_, i) => `${i}`.padEnd(2000, "."));
-  for (const text of plain) node.produce(old, text);
-  node.rest();
-  producer.write(recent, 0, ["second half"]);
-  const commit = node.replica.appliedIndex + 1;
-  producer.end(true);
-  node.until(() => node.replica.state.transactions.rangeCount === 0);
-  const lost = new Set([commit, commit + 1]);
-  expect(node.replica.appliedIndex).toBe(commit + 1);
-  const { objects } = startTiering(node, {}).store;
-  node.until(() => node.replica.state.byId(old).packedEnd[0] > 0);
-  for (const topic of [old, recent]) node.produce(topic, "last");
-  expect(node.texts(old)[0]).toBe("first half");
+test.each([
+  { rest: "a record", lostSweeps: 3 },
+  { rest: "a record", lostSweeps: 1 },
+  { rest: "an offset", lostSweeps: 0 },
+])(
+  "a repair hides the packed record of a transaction with $rest, if its commit and $lostSweeps removals are lost",
+  ({ rest, lostSweeps }) => {
+    const options = {
+      limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
+      tuning: { broker: { rangesSweptMax: 1 } },
+    };
+    let node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
+    const [packed, local] = [node.topic("packed"), node.topic("local")];
+    // The files stay as they are: most of their bytes belong to a topic that was compacted, and so is never packed.
+    for (const policy of ["compact", "delete"]) {
+      const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
+      node.good(node.broker.configureTopics([{ name: "local", changesOf }]));
+    }
+    const fillSegment = () => {
+      const { segments } = node.replica.log;
+      for (const { sequence } = segments.active; segments.active.sequence === sequence; )
+        node.produce(local, "x".repeat(3000), { key: `${node.replica.appliedIndex}` });
+    };
+    const producer = new SimTransactor(() => node, "p");
+    if (rest === "a record") producer.write(local, 0, [["k", "other half"]]);
+    else producer.position("g", "local", 7);
+    producer.write(packed, 0, ["half"]);
+    node.produce(packed, "plain");
+    for (let i = 0; i < 3; i++) fillSegment();
+    {
+      using _ = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
+      node.rest();
+      producer.end(true);
+    }
+    const commit = node.replica.appliedIndex;
+    node.until(() => node.replica.appliedIndex >= commit + lostSweeps);
+    {
+      // The other removals and the pack get a segment of their own, whose delta does not tell their order.
+      using _ = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
+      fillSegment();
+    }
+    node.until(() => node.replica.state.transactions.rangeCount === 0);
+    const { objects } = startTiering(node, {}).store;
+    node.until(() => node.replica.state.byId(packed).packedEnd[0] > 0);
+    fillSegment();
+    for (const topic of [packed, local]) node.produce(topic, "last", { key: "last" });
+    runFor(node, 200);
+    expect(node.texts(packed)).toEqual(["half", "plain", "last"]);
 
-  loseEntries(node.disk.files, lost);
-  const plan = planRepair(node.disk.files, () => 7000);
-  expect(plan.abortedTransactions).toBe(1);
-  plan.apply();
-  node = node.restarted(OPTIONS);
-  const { store } = startTiering(node, {});
-  for (const [name, bytes] of objects) store.objects.set(name, bytes);
-  node.until(() => node.replica.state.transactions.openCount === 0);
+    const lost = Array.from({ length: 1 + lostSweeps }, (_, i) => commit + i);
+    loseEntries(node.disk.files, new Set(lost));
+    planRepair(node.disk.files, () => 7000).apply();
+    node = node.restarted(options);
+    const { store } = startTiering(node, {});
+    for (const [name, bytes] of objects) store.objects.set(name, bytes);
+    node.until(() => node.replica.state.transactions.openCount === 0);
 
-  expect(node.texts(recent)).toEqual(["last"]);
-  expect(node.texts(old)).toEqual([...plain, "last"]);
-});
+    expect(exported(node, "local")).not.toContain("other half");
+    expect(node.broker.groupOffsets(local, "g")[0]).toBeUndefined();
+    expect(node.texts(packed)).toEqual(["plain", "last"]);
+  },
+);
 
 test("a restored log aborts the open transaction, and fences its producer", () => {
   let node = SimNode.ready(simDisk(), OPTIONS);

@@ -77,13 +77,12 @@ export function keyOfId(
   // An operator may only have fenced a wider id. If it has a producer, its first transaction fences the token's own id.
   const isReserved = (id: IdState): boolean =>
     !mayUseId(shares, user, id) && !covers(ownerOfId(shares, id), user.scope);
-  const reserved = met.filter(isReserved);
-  // An id that a reserved one covers must stay within its reach, or that producer could no longer fence it.
-  const isFree = (id: IdState): boolean =>
-    mayUseId(shares, user, id) &&
-    !reserved.some((wider) => covers(ownerOfId(shares, wider), ownerOfId(shares, id)));
   const meant =
-    met.find(isHeld) ?? met.find(isInTheWay) ?? exact ?? met.find(isFree) ?? reserved[0];
+    met.find(isHeld) ??
+    met.find(isInTheWay) ??
+    exact ??
+    met.find(isReserved) ??
+    met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);
   if (plain === name) return freeKeyOf(ids, name, user.scope);

@@ -236,12 +236,15 @@ describe("transactional ids", () => {
     expect(await take(a, "sink")).toBe(0);
   });
 
-  test("that a token cannot fence stop it, also if it could take a narrower one", async () => {
-    await using scene = await startScene({ env });
-    const [wide, c, bc] = await clients(scene, "wide", "c", "bc");
-    const taken = [await take(wide, "sink"), await take(c, "sink"), await take(bc, "sink")];
-    expect(taken).toEqual([0, 0, 53]);
-  });
+  test.each(["c", "b"])(
+    "that a token cannot fence stop it, also if it could take the narrower one of %s",
+    async (token) => {
+      await using scene = await startScene({ env });
+      const [wide, narrow, bc] = await clients(scene, "wide", token, "bc");
+      const taken = [await take(wide, "sink"), await take(narrow, "sink"), await take(bc, "sink")];
+      expect(taken).toEqual([0, 0, 53]);
+    },
+  );
 
   test("that have had no transaction never run beside a later producer", async () => {
     await using scene = await startScene({ env });
@@ -306,7 +309,7 @@ describe("transactional ids", () => {
     await take(a, "sink");
     const [first, second] = [
       await transactor(() => bc, "sink"),
-      await transactor(() => wide, "sink"),
+      await transactor(() => wide, "sink@scope:a.*"),
     ];
     expect([await second.open("a.t"), await first.open("b.t"), await second.end(true)]).toEqual([
       0, 0, 0,

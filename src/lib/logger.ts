@@ -21,6 +21,7 @@ export const ASKING_EVENTS: ReadonlySet<string> = new Set([
   "peer_went_back",
   "renewal_refused",
   "repair_failed",
+  "rewrite_failed",
   "segment_damaged",
   "waiting_for_resync",
 ]);

@@ -15,6 +15,7 @@ export function countsOf(segments: SegmentSet, upkeep: Upkeep) {
     reclaimRuns: probe.runs,
     reclaimedFiles: probe.files,
     reclaimedBytes: probe.bytes,
+    rewriteFailures: probe.failures,
     compression: upkeep.compressor.probe,
     savedBytes: Math.max(0, segments.sums.saved.count),
     compactedIndex: segments.compacted.index,

@@ -375,6 +375,11 @@ const logMetrics = ({ node }: MetricsSources) => [
     "Bytes that reclaiming freed since the start.",
     () => node().log().reclaimedBytes,
   ),
+  counter(
+    "ayder_rewrite_failures_total",
+    "Rewrites of log files whose new file came back damaged.",
+    () => node().log().rewriteFailures,
+  ),
 ];
 
 const compactionMetrics = ({ node }: MetricsSources) => [

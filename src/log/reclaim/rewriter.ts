@@ -65,8 +65,10 @@ interface Choice {
 
 /** Rewrites the files of one log. */
 export class Rewriter {
-  /** Counts since startup: replacements, the files that they removed, and the disk space that they freed. */
-  readonly probe = { runs: 0, files: 0, bytes: 0 };
+  /** Counts since startup: replacements, the files that they removed, the disk space that they freed, and damaged new files. */
+  readonly probe = { runs: 0, files: 0, bytes: 0, failures: 0 };
+  /** Called when a new file has come back damaged. The old ones are intact, and are rewritten again later. */
+  onFailed: (message: string) => void = () => undefined;
   /** Whether plain files may become compressed ones. */
   compresses = false;
   /** Memory of the sources that are kept decompressed. */
@@ -121,13 +123,19 @@ export class Rewriter {
     const { segments, tuning, onDamage } = this.#parts;
     if (!(error instanceof FileError)) throw error;
     if (!isSurvived(error)) throw writeFailed("Cannot rewrite a file", error);
+    const blamed = olds.filter(
+      (old) => error.kind !== "no_space" && error.message.includes(nameOf(old)),
+    );
     for (const old of olds) {
       const failures = Math.min(this.#rests.get(old)?.failures ?? 0, 3);
       const untilMs = nowMs + tuning.reclaimAgainMs * 2 ** failures;
       this.#rests.set(old, { untilMs, failures: failures + 1 });
-      const isBlamed = error.kind !== "no_space" && error.message.includes(nameOf(old));
-      if (isBlamed && segments.has(old) && this.#isListed(old)) onDamage(old, error.message);
     }
+    for (const old of blamed)
+      if (segments.has(old) && this.#isListed(old)) onDamage(old, error.message);
+    if (error.kind !== "damaged" || blamed.length > 0) return;
+    this.probe.failures += 1;
+    this.onFailed(error.message);
   }
 
   #isListed({ isRepairing, sequence }: LiveSegment): boolean {

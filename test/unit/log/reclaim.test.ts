@@ -1,6 +1,8 @@
 // Tests reclaiming of disk space: when the node merges its state files for it, and which files the node does not rewrite.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
+import { fileName } from "../../../src/log/format/files.ts";
+import { IndexFile } from "../../../src/log/format/offset-index.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const KIB = 1024;
@@ -131,4 +133,29 @@ test("deltas are merged although some segment always waits for its own", () => {
   }
 
   expect(merges).toBeGreaterThan(0);
+});
+
+test("a rewrite whose new index comes back damaged is reported, and repeated", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const [flow, kept] = [node.topic("flow"), node.topic("kept")];
+  node.produce(kept, "kept");
+  const { open } = IndexFile;
+  const isArchive = (sequence: number) => node.disk.files.size(fileName(sequence, "archive")) > 0;
+  using warn = spyOn(node.replica.logger, "warn");
+  {
+    using _ = spyOn(IndexFile, "open").mockImplementation((bytes, sequence, clusterId) =>
+      isArchive(sequence) ? undefined : open(bytes, sequence, clusterId),
+    );
+    waste(node, flow, 3);
+  }
+  expect(node.replica.log.counts.archives).toBe(0);
+  expect(node.replica.log.counts.rewriteFailures).toBeGreaterThan(0);
+  expect(warn).toHaveBeenCalledWith("rewrite_failed", {
+    message: expect.stringContaining("index"),
+  });
+
+  pass(node, 100);
+
+  expect(node.replica.log.counts.archives).toBeGreaterThan(0);
+  expect(node.texts(kept)).toEqual(["kept"]);
 });

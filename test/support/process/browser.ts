@@ -13,10 +13,10 @@ export interface VisitOptions extends BrowserContextOptions {
   readonly allowsFailedRequests?: boolean;
 }
 
-/** Starts the Chromium that is on the PATH, with additional flags. */
+/** Starts the Chromium that is on the PATH, with additional flags. Its headless shell needs less than half the CPU time. */
 export const launchBrowser = (...flags: readonly string[]): Promise<Browser> =>
   chromium.launch({
-    executablePath: Bun.which("chromium") ?? "",
+    executablePath: Bun.which("chromium-headless-shell") ?? Bun.which("chromium") ?? "",
     args: ["--disable-gpu", ...flags],
   });
 

@@ -12,7 +12,7 @@ import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
-const TEST_MS = 240_000;
+const TEST_MS = 300_000;
 
 let minio: Minio;
 

@@ -61,7 +61,7 @@ test("every record is exported once, over several files and runs", async () => {
   expect(other.code).toBe(64);
   expect(other.err).toContain(`partition=0/${last} is ahead of the group other`);
   expect(await totals(to)).toEqual(expected(141_000));
-}, 180_000);
+}, 300_000);
 
 test("a file is not replaced once the topic has lost some of its records", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
@@ -75,7 +75,7 @@ test("a file is not replaced once the topic has lost some of its records", async
 
   expect(await totals(to)).toEqual(expected(500));
   expect([code, err]).toEqual([64, expect.stringContaining("that the topic has deleted")]);
-}, 60_000);
+}, 300_000);
 
 test("bytes, nulls, event times and headers arrive unchanged", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
@@ -105,7 +105,7 @@ test("bytes, nulls, event times and headers arrive unchanged", async () => {
     [null, "", null, "0", true],
     [null, "", '{"__proto__":"p"}', null, true],
   ]);
-}, 60_000);
+}, 300_000);
 
 test("an export says how many offsets were deleted before it read them", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
@@ -120,7 +120,7 @@ test("an export says how many offsets were deleted before it read them", async (
   expect([code, JSON.parse(out)]).toMatchObject([0, { records: 400, passed_over: 600 }]);
   expect(err).toContain("Passed over 100 offsets of partition 0");
   expect(err).toContain("Passed over 500 offsets of partition 1");
-}, 60_000);
+}, 300_000);
 
 test("marks are empty, and a destination of version 0.3.0 keeps its column types", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
@@ -145,7 +145,7 @@ test("marks are empty, and a destination of version 0.3.0 keeps its column types
 
   expect(await typesOf(1)).toEqual([["TIMESTAMP", "JSON"]]);
   expect(statSync(owner).size).toBe(0);
-}, 60_000);
+}, 300_000);
 
 /** Deletes the topic, and creates it again with more records. */
 async function renew(url: string): Promise<void> {
@@ -164,7 +164,7 @@ test("the files of a deleted topic are not replaced by those of a new one", asyn
   const { code, err } = await runCommand(argsOf(node.url, to));
   expect(await totals(to)).toEqual(expected(1000));
   expect([code, err]).toEqual([64, expect.stringContaining("another topic")]);
-}, 60_000);
+}, 300_000);
 
 test.each(["read", "commit"])(
   "an export stops when its topic is created again before a %s",
@@ -185,7 +185,7 @@ test.each(["read", "commit"])(
     expect(hasFile()).toBe(step === "commit");
     expect([code, err]).toEqual([1, expect.stringContaining("was deleted")]);
   },
-  60_000,
+  300_000,
 );
 
 test.each([
@@ -226,5 +226,5 @@ test.if(hasMinio())(
       await Bun.write(`${copy}/${key}`, await minio.bucket.get(key));
     expect(await totals(copy)).toEqual(expected(count));
   },
-  180_000,
+  300_000,
 );

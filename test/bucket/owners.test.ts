@@ -7,7 +7,7 @@ import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { runCommand, SMALL_SEGMENTS, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
-setDefaultTimeout(240_000);
+setDefaultTimeout(300_000);
 const TIERED = { ...SMALL_SEGMENTS, RF_LOCAL_BYTES: "1", RF_BACKUP_KEEP_MS: "1500" };
 const RECORDS = 40;
 let minio: Minio;

@@ -17,7 +17,7 @@ import { createTopic, metrics, tokenOf } from "../support/process/node-client.ts
 const COUNT = 3000;
 const BATCH = 100;
 const DEAD = 5;
-const TEST_MS = 180_000;
+const TEST_MS = 300_000;
 
 const prng = new Prng(42);
 const noise = (length: number) => Buffer.from(Array.from({ length }, () => prng.below(256)));

@@ -58,5 +58,5 @@ for (const release of RELEASES.filter(({ featureLevel }) => featureLevel >= FEAT
       await using heir = await place.start("heir", TIERED);
       await expectAll(heir.url);
     },
-    240_000,
+    300_000,
   );

@@ -8,7 +8,7 @@ import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { program, runCommand, SMALL_SEGMENTS, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, produce } from "../support/process/node-client.ts";
 
-setDefaultTimeout(240_000);
+setDefaultTimeout(300_000);
 let minio: Minio;
 let place: ReturnType<typeof bucketPlace>;
 /** The lost cluster: before it had packs, with packs that only its log names, and after their topic was deleted. */

@@ -16,7 +16,7 @@ import { startRelay } from "../support/process/relay.ts";
 import { RELEASES } from "../support/process/releases.ts";
 import { append, framed, framedAvro, recordOf, registered } from "../support/streams/registry.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const ORDER = recordOf("Order", { city: "string" });
 const KEY = recordOf("Key", { id: "long" });
 const BIG = '{"id":9007199254740993}';

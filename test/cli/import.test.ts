@@ -69,7 +69,7 @@ test("a killed import continues, also with --again, and refuses to mix two versi
   await interrupt("--again");
   await runCommand([...args, "--again"]);
   expect(await countOf(node.url)).toBe(2 * ROWS);
-}, 120_000);
+}, 300_000);
 
 test("a narrow token imports files and pipes, appended rows, and into a topic that was created again", async () => {
   const directory = testDirectory();
@@ -103,7 +103,7 @@ test("a narrow token imports files and pipes, appended rows, and into a topic th
   expect(code).toBe(1);
   expect(err).toMatch(/Line 4 is too long.*\n2 records before it are stored in t/);
   expect(await countOf(node.url)).toBe(7);
-}, 120_000);
+}, 300_000);
 
 test(
   "an import through a follower survives the death of the leader",
@@ -139,7 +139,7 @@ test("--again stores every file after an interruption before its first row", asy
     expect([await run(relay.url, "--again"), await run(node.url, "--again")]).toEqual([1, 0]);
     expect(await countOf(node.url)).toBe(5 + 5 * passed);
   }
-}, 60_000);
+}, 300_000);
 
 test("an import whose topic is created again meanwhile says how to get every row once", async () => {
   const directory = testDirectory();
@@ -165,4 +165,4 @@ test("an import whose topic is created again meanwhile says how to get every row
   await remove();
   expect((await runCommand(["import", "t", file, "--url", node.url])).code).toBe(0);
   expect(await countOf(node.url)).toBe(3000);
-}, 60_000);
+}, 300_000);

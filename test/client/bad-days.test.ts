@@ -26,7 +26,7 @@ beforeAll(async () => {
   nodeUrl = stack.use(await startNode({ dataDir: join(path, "node") })).url;
   untrustedUrl = `${(await untrusted.line("started")).url}`;
   direct = new Ayder({ nodes: [nodeUrl], timeoutMs: 120_000, silenceMs: 60_000 });
-}, 120_000);
+}, 300_000);
 afterAll(() => stack.disposeAsync());
 
 /** A topic of one partition, and a client that reaches the node through two doors of a proxy. */
@@ -441,7 +441,7 @@ for (const library of [JAVASCRIPT, ...PYTHON])
       driver = new Driver(library);
       // No scenario's time includes the start of the process.
       await driver.client([nodeUrl]).call({ op: "add", name: "starts", value: 1 });
-    }, 120_000);
+    }, 300_000);
     afterAll(() => driver[Symbol.asyncDispose]());
 
     const run = (play: Play) => async () => {

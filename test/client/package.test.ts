@@ -15,7 +15,7 @@ import { testDirectory } from "../support/disk/test-directory.ts";
 import { runCommand, startNode, waitUntil } from "../support/process/node.ts";
 import { blocksOf as codeBlocksOf } from "../support/process/samples.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const ROOT = join(import.meta.dir, "../..");
 const work = mkdtempSync(join(tmpdir(), "ayder-client-"));

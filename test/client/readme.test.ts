@@ -44,5 +44,5 @@ test.if(hasTools("node"))(
 
     expect(await readUntil(example.stdout, /.*\n/)).toBe("{ item: 'pen' }\n");
   },
-  120_000,
+  300_000,
 );

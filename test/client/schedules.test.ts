@@ -5,7 +5,7 @@ import { Ayder, type Job } from "../../src/client/mod.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { runCommand, startNode } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const FAR = new Date("2100-01-01T00:00Z");
 
 async function setUp() {

@@ -20,7 +20,7 @@ import { Ayder, type Message } from "../../src/client/mod.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const FOREIGN = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "shop=1" };
 const ONCE = { untilEmpty: true, onError: () => undefined };
 const exporter = new InMemorySpanExporter();

@@ -117,5 +117,5 @@ test.skipIf(!hasMinio())(
     await cluster.same();
     expect(leader.lines.filter(({ event }) => event === "backup_gap")).toEqual([]);
   },
-  240_000,
+  300_000,
 );

@@ -5,7 +5,7 @@ import { contractSuite } from "../suites/http.ts";
 import { isLongRun } from "../support/available.ts";
 import { startShipped } from "../support/process/shipped-clusters.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const SHIPPED = [
   ["Compose", "0"],

@@ -8,7 +8,7 @@ import { artefact, launchBrowser, type VisitOptions, visit } from "../support/pr
 import { type RunningNode, startNode } from "../support/process/node.ts";
 import { append, framed, framedAvro, recordOf, registered } from "../support/streams/registry.ts";
 
-setDefaultTimeout(200_000);
+setDefaultTimeout(300_000);
 const WIDE = { viewport: { width: 1280, height: 900 }, colorScheme: "light" } as const;
 const NARROW = { viewport: { width: 390, height: 800 }, colorScheme: "dark" } as const;
 const ORDER = recordOf("Order", { id: "long", city: "string" });

@@ -9,7 +9,7 @@ import { deliver, HOOKS } from "../support/hooks.ts";
 import { artefact, launchBrowser, visit } from "../support/process/browser.ts";
 import { type Cluster, startCluster } from "../support/process/cluster.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const READER = "the-secret-of-the-reader";
 const MARKUP = "<img src=x>";

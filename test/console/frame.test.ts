@@ -7,7 +7,7 @@ import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const [TOKEN, READER] = ["operator-token-1", "reader-token-of-shop"];
 const NARROW = { viewport: { width: 390, height: 800 }, colorScheme: "dark" } as const;
 

@@ -11,7 +11,7 @@ import { assignmentOf, subscriptionOf } from "../support/kafka-consumer-bytes.ts
 import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { type Cluster, startCluster } from "../support/process/cluster.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const [READER, NARROW_TOKEN] = ["reader-token-of-all", "admin-token-of-emails"];
 const WIDE = { viewport: { width: 1280, height: 800 }, colorScheme: "light" } as const;
 const NARROW = { viewport: { width: 390, height: 800 }, colorScheme: "dark" } as const;

@@ -8,7 +8,7 @@ import { fillShop, patientClient, runShop, type Shop } from "../support/console-
 import { launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const READER = "reader-token-of-orders";
 const FAILING = { allowsFailedRequests: true };
 

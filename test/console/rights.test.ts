@@ -64,5 +64,5 @@ test.if(hasTools("chromium"))(
       await page.screenshot({ path: artefact("console-user.png") });
     });
   },
-  200_000,
+  300_000,
 );

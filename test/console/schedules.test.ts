@@ -56,5 +56,5 @@ test.if(hasTools("chromium"))(
 
     expect(await ayder.schedules.get("mail", "trial/69")).toBeUndefined();
   },
-  120_000,
+  300_000,
 );

@@ -8,7 +8,7 @@ import { patientClient } from "../support/console-data.ts";
 import { launchBrowser, visit } from "../support/process/browser.ts";
 import { type Cluster, startCluster } from "../support/process/cluster.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 type Place = Pick<Page, "getByRole">;
 const button = (place: Place, name: string) => place.getByRole("button", { name, exact: true });

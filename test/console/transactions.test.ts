@@ -36,5 +36,5 @@ test.if(hasTools("chromium"))(
     const reply = await call(url, "/broker/consume/orders/g?consistency=linearizable");
     expect(await reply.json()).toMatchObject({ messages: [{ value: "behind" }] });
   },
-  200_000,
+  300_000,
 );

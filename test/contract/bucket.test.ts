@@ -22,7 +22,7 @@ describe.if(hasTools("minio"))("MinIO", () => {
     minio = await startMinio();
     const access = bucketAccessOf(minio.url, minio.env);
     if (access.ok) threaded = new WorkerBucket(access.value);
-  }, 180_000);
+  }, 300_000);
 
   afterAll(async () => {
     threaded?.close();

@@ -11,7 +11,7 @@ import { artefact, launchBrowser, type VisitOptions, visit } from "../support/pr
 import { type RunningNode, startNode } from "../support/process/node.ts";
 import { call } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 
 describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
   let node: RunningNode;

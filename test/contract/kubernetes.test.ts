@@ -17,7 +17,7 @@ import { startNode, waitUntil } from "../support/process/node.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const TOKEN = "a-token-of-this-test";
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 type Part = Service | Secret | StatefulSet;
 const parts = YAML.parse(

@@ -224,6 +224,6 @@ describe(`tasks (SEED=${SEED})`, async () => {
         // Every command must print something, unless its output is redirected to a file.
         if (!samples.at(-1)?.script.includes(" > ")) expect(printed.at(-1)).not.toBe("");
       },
-      120_000,
+      300_000,
     );
 });

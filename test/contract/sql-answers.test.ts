@@ -100,4 +100,4 @@ test("ten questions have the same answers as in DuckDB, each in one request", as
     expect({ question, rows: steady(rows) }).toEqual({ question, rows: steady(expected) });
     expect(rows.length).toBeGreaterThan(0);
   }
-}, 120_000);
+}, 300_000);

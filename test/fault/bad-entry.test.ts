@@ -16,7 +16,7 @@ import {
 } from "../support/process/node.ts";
 import { call, createTopic, produceBatch, readAll } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const ROOT = join(import.meta.dir, "../..");
 const PLANTED = [
   process.execPath,

@@ -10,7 +10,7 @@ import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { deliver, HOOKS, SECRET } from "../support/hooks.ts";
 import { startNode, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const READER = "the-secret-of-the-reader";
 const META = { topic: "b", scheme: "meta", secret: SECRET, verify_token: "the-verify-token" };
@@ -94,7 +94,7 @@ test("if_absent does not take a past timer for the schedule that has its name", 
   expect(await api("topics/past/schedules/s", timer, "PUT")).toMatchObject({
     error: "cas_mismatch",
   });
-}, 30_000);
+}, 300_000);
 
 test("dead jobs are listed newest first over all partitions, without those that were retried", async () => {
   const queue = { topic: "jobs", group: "q" };

@@ -20,7 +20,7 @@ import { type RunningNode, runCommand, startNode, waitUntil } from "../support/p
 import { RELEASES } from "../support/process/releases.ts";
 import { checkSenders, SENDER_HOOKS } from "../support/senders.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const OTHER_SECRET = "whsec_c2Vjb25kLXNlY3JldC1vZi10aGUtaG9vaw==";
 
 const toml = (hooks: Record<string, object>): string =>

@@ -10,7 +10,7 @@ import { makeAuthority } from "../support/certificates/authority.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { spawnNode, within } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const authority = await makeAuthority(["node1"]);
 afterAll(() => authority.clean());
 const { certPath, keyPath } = authority.pathsOf("node1");

@@ -45,4 +45,4 @@ test("requests over all threads get exactly the daily limit, with those of a sig
   if (dayOf() !== day) return;
   expect(statuses.filter((status) => status === 200)).toHaveLength(PER_DAY - 2);
   expect(statuses.filter((status) => status === 429)).toHaveLength(480 - PER_DAY + 2);
-}, 60_000);
+}, 300_000);

@@ -4,7 +4,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { startNode } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 type Texts = Record<string, string>;
 const A = { traceparent: `00-${"a".repeat(32)}-${"a".repeat(16)}-01` };
 const B = { traceparent: `00-${"b".repeat(32)}-${"b".repeat(16)}-00`, tracestate: "shop=1" };

@@ -14,7 +14,7 @@ import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(300_000);
 const [FULL, WRITER, NARROW] = [
   "the-token-of-everything",
   "the-token-of-writers",

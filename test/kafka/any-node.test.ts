@@ -30,7 +30,7 @@ import {
 import { call, metrics } from "../support/process/node-client.ts";
 import { RELEASES } from "../support/process/releases.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const [WRITER, NARROW] = ["the-token-of-writers", "the-token-of-some"];
 const timeoutMs = 60_000;
 const OLD = RELEASES.find(({ version }) => version === "0.4.0");

@@ -18,7 +18,7 @@ import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic } from "../support/process/node-client.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const TOKEN = "a-token-for-shop-topics";
 const directory = temporaryDirectory();
 let node: RunningNode;

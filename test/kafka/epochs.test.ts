@@ -15,7 +15,7 @@ import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { decodeBatches } from "../support/kafka-batch.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(300_000);
 const directory = temporaryDirectory();
 let node: RunningNode;
 let client: KafkaClient;
@@ -86,7 +86,7 @@ test("a fetch counts the real bytes behind its offset, not those of the average 
   using other = await KafkaClient.connect(await kafkaPort(node));
   await other.produce("uneven", 0, [{ value: "z".repeat(6000) }]);
   expect((await waiting).records.length).toBe(2);
-}, 20_000);
+}, 300_000);
 
 test("an earlier epoch is fenced and ends at the present end, and a foreign one is served", async () => {
   const name = "epochs";

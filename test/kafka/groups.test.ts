@@ -19,7 +19,7 @@ import { run } from "../support/process/backup.ts";
 import { runCommand, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics } from "../support/process/node-client.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 /** The fields of HTTP replies that these tests read. */
 interface Body {

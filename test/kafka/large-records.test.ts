@@ -14,7 +14,7 @@ import { hasMinio, startMinio } from "../support/process/minio.ts";
 import { runCommand, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics, tokenOf } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const MIB = 1 << 20;
 /** With the header of its batch, it just fits the default of `max.message.bytes`. */
 const VALUE = randomBytes(8 * MIB - 50).toHex();

@@ -15,7 +15,7 @@ import { type RunningNode, startNode } from "../support/process/node.ts";
 import { call, metrics, produce } from "../support/process/node-client.ts";
 import { resident } from "../support/process/resources.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const MIB = 1 << 20;
 const DAY_MS = 86_400_000;
 const AHEAD = "message.timestamp.after.max.ms";

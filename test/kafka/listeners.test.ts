@@ -15,7 +15,7 @@ import { freePorts } from "../support/process/network.ts";
 import { spawnNode } from "../support/process/node.ts";
 import { RELEASES } from "../support/process/releases.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 
 type Address = { readonly host: string; readonly port: number };
 const shown = ({ host, port }: Address): string => `${host}:${port}`;

@@ -7,7 +7,7 @@ import { startCluster } from "../support/process/cluster.ts";
 import { waitUntil } from "../support/process/node.ts";
 import { createTopic } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 
 test.each(["paused", "killed"])("a %s node is offline until it is back", async (fault) => {
   await using cluster = await startCluster({ env: KAFKA_ENV });

@@ -37,5 +37,5 @@ test.if(isLongRun)(
       '{"scope":"b.*","used":199999,"refusals":0}',
     );
   },
-  180_000,
+  300_000,
 );

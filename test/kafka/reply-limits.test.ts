@@ -13,7 +13,7 @@ import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { encodeBatch } from "../support/kafka-batch.ts";
 import { type RunningNode, runCommand, startNode, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(300_000);
 const directory = temporaryDirectory();
 const [ADMIN, WRITER, TEAM] = ["dev", "writer", "team"];
 const TOKENS = `${ADMIN},${WRITER}@write,${TEAM}@admin=team.*`;

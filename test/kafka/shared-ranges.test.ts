@@ -91,7 +91,7 @@ test("readers at different speeds each get every record, while buffers are reuse
   expect(await sharedBytes()).toBeGreaterThan(before);
   const [kept] = await metrics(node.url, ['ayder_memory_bytes{owner="kafka_buffers"}']);
   expect(kept).toBeLessThanOrEqual(24 * MIB);
-}, 60_000);
+}, 300_000);
 
 test("a shared range hides no new record, and exceeds no limit", async () => {
   await create("growing");

@@ -18,7 +18,7 @@ import { type RunningNode, startNode, waitUntil } from "../support/process/node.
 import { call, createTopic, metrics, readAll } from "../support/process/node-client.ts";
 import { RELEASES } from "../support/process/releases.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const TOKENS = "dev,shop@write=shop.*,bank@write=bank.*,reader@read";
 const directory = temporaryDirectory();

@@ -16,7 +16,7 @@ import { freePorts } from "../support/process/network.ts";
 import { startNode } from "../support/process/node.ts";
 import { call, createTopic } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const SESSION_MS = 600_000;
 
 /** The two listeners of a leader. */

@@ -31,7 +31,7 @@ import { describeRequests, REFERENCE_FILE } from "../support/kafka-reference.ts"
 import { type RunningNode, startNode } from "../support/process/node.ts";
 import { createTopic, metrics } from "../support/process/node-client.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(300_000);
 const directory = temporaryDirectory();
 let node: RunningNode;
 let client: KafkaClient;

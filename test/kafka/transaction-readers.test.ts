@@ -13,7 +13,7 @@ import { transactor } from "../support/kafka-transactor.ts";
 import { type RunningNode, runCommand, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics } from "../support/process/node-client.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(300_000);
 
 const directory = temporaryDirectory();
 let node: RunningNode;

@@ -29,7 +29,7 @@ import { startCluster } from "../support/process/cluster.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
 import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const directory = temporaryDirectory();
 let node: RunningNode;

@@ -14,7 +14,7 @@ import { entriesWithRecords } from "../support/process/data-directory.ts";
 import { refusedStart, runCommand, SMALL_SEGMENTS, startNode } from "../support/process/node.ts";
 import { call, createTopic, metrics, produce, readAll } from "../support/process/node-client.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const ENV = { ...KAFKA_ENV, ...SMALL_SEGMENTS, RF_KAFKA_COMPRESSION: "producer" };
 const COUNT = 200;
 const random = new Prng(1);

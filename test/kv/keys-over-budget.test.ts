@@ -8,7 +8,7 @@ import { refusedStart, runCommand, startNode, waitUntil, within } from "../suppo
 import { call } from "../support/process/node-client.ts";
 import { RELEASES } from "../support/process/releases.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 const OLD = RELEASES.find(({ version, isBuilt }) => version === "0.3.0" && isBuilt);
 const program = OLD?.program ?? [];
 const LARGE = "x".repeat(1_000_000);

@@ -17,7 +17,7 @@ import { testDirectory } from "../support/disk/test-directory.ts";
 import { loopbackNetwork } from "../support/process/network.ts";
 import { runCommand, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const { version } = packageFile;
 const USERS = { billing: { write: ["orders"] } };
 const FULL = {

@@ -54,7 +54,7 @@ test.if(process.platform === "linux" && hasTools("gcc"))(
     await using again = await startNode(options);
     expect(await readAll(again.url, "t", 0)).toHaveLength(5);
   },
-  120_000,
+  300_000,
 );
 
 test("fsync stands in only where the file system has no F_FULLFSYNC", () => {

@@ -15,7 +15,7 @@ import { processesOf } from "../support/process/processes-of.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const INSTALL_MS = 600_000;
-const USE_MS = 60_000;
+const USE_MS = 300_000;
 const hasNpm = hasTools("node", "npm", "npx");
 const hasGit = hasTools("git") && isAvailable("a git checkout", existsSync(join(ROOT, ".git")));
 

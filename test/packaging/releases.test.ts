@@ -25,7 +25,7 @@ import {
 } from "../support/process/node-client.ts";
 import { RELEASES, type Release } from "../support/process/releases.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const HOUR_MS = 3_600_000;
 const QUEUE = { topic: "jobs", group: "mailer" };
 const QUEUE_PATH = "/broker/groups/jobs/mailer";

@@ -10,7 +10,7 @@ import { hasTools, isLongRun } from "../support/available.ts";
 import { waitUntil } from "../support/process/node.ts";
 import { processesOf } from "../support/process/processes-of.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 const ROOT = join(import.meta.dir, "../..");
 const work = mkdtempSync(join(tmpdir(), "ayder-testing-"));

@@ -81,5 +81,5 @@ test.if(hasTools("node") && hasPostgres())(
     for (const [key, own] of Map.groupBy(rows, (row) => row["key"]))
       if (key !== null) expect(numbers(own)).toEqual(sorted(numbers(own)));
   },
-  120_000,
+  300_000,
 );

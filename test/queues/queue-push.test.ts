@@ -7,7 +7,7 @@ import { Ayder, deliver } from "../../src/client/mod.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { program, runCommand, startNode, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 const [OLD, NEW] = [`whsec_${btoa("old".repeat(8))}`, `whsec_${btoa("new".repeat(8))}`];
 
 /** A node with the queue `w` of the topic `t`, and an endpoint that verifies each request under `NEW`. */

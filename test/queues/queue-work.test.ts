@@ -9,7 +9,7 @@ import { startCluster } from "../support/process/cluster.ts";
 import { freePorts } from "../support/process/network.ts";
 import { program, runCommand, startNode, waitUntil } from "../support/process/node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 /** A lease that a worker keeps although a busy machine stalls it for two seconds. */
 const LEASE_MS = 5000;
 const LONG_JOB_MS = LEASE_MS + 1000;

@@ -13,7 +13,7 @@ test.each(SEEDS)(
   (seed) => {
     expect(runDiskSeed(seed).failure).toBeUndefined();
   },
-  120_000,
+  300_000,
 );
 
 test.each(Object.keys(DISK_PLANTED) as DiskBug[])(

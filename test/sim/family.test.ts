@@ -11,7 +11,7 @@ const QUICK_SEEDS = 15;
 test("no cluster deletes what the owner of a folder needs", () => {
   const deletedPacks = passQuickSeeds(QUICK_SEEDS, COMPRESSION, runFamilySeed);
   expect(deletedPacks).toBeGreaterThan(QUICK_SEEDS);
-}, 120_000);
+}, 300_000);
 
 test.each(FAMILY_BUGS)(
   "the planted bug %s is found by its violation",

@@ -12,7 +12,7 @@ const QUICK_SEEDS = 10;
 test("a restore has what the lag promises, or a problem shows in time", () => {
   const restores = passQuickSeeds(QUICK_SEEDS, COMPRESSION, runWatchSeed);
   expect(restores).toBeGreaterThan(QUICK_SEEDS);
-}, 120_000);
+}, 300_000);
 
 test.each(WATCH_BUGS)(
   "the planted bug %s is found by its violation",

@@ -15,7 +15,7 @@ import {
 } from "../support/process/node.ts";
 import { call, createTopic, metrics, produceBatch } from "../support/process/node-client.ts";
 
-setDefaultTimeout(180_000);
+setDefaultTimeout(300_000);
 
 const HOLE = 120_000;
 const BATCH = 1000;

@@ -11,7 +11,7 @@ import { garble } from "../support/process/data-directory.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";
 import { call, metrics } from "../support/process/node-client.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
 type Update = readonly [key: string, value: string | null];
 

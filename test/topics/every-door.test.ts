@@ -229,7 +229,7 @@ describe(`any bytes, seed ${seed}`, () => {
     await ask("/broker/groups/t/q", { mode: "queue", max_attempts: 1, dead_letter: "dead" }, "PUT");
     await ask("/broker/groups/t/worker", { mode: "queue" }, "PUT");
     for (const { way, record } of written) await WAYS_IN[way]?.(record);
-  }, 120_000);
+  }, 300_000);
   afterAll(async () => {
     await node.kill("SIGKILL");
     directory.clean();

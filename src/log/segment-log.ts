@@ -94,8 +94,6 @@ export class SegmentLog {
    * entries.
    */
   onDamaged: (segment: LiveSegment, message: string) => boolean = () => false;
-  /** Called when a file that was to replace others has come back damaged. */
-  onRewriteFailed: (message: string) => void = () => undefined;
   /** Called after compaction has removed the log entries up to this index. */
   onCompacted: (index: number) => void = () => undefined;
   readonly #disk: Disk;
@@ -163,7 +161,6 @@ export class SegmentLog {
     this.reader.files.onDamage = (segment, message) => this.#damaged(segment, message);
     this.#upkeep.onDamage = this.reader.files.onDamage;
     this.entries.onDamage = this.reader.files.onDamage;
-    this.#upkeep.rewriter.onFailed = (message) => this.onRewriteFailed(message);
     this.#upkeep.onReclaimed = (olds) => this.#reclaimed(olds);
     this.#upkeep.onCompressed = ({ sequence }) => this.#open.drop(sequence);
     // A log without entries ends at its last compacted entry.

@@ -224,7 +224,7 @@ export class Replica {
       // A single-node cluster has no peer to repair from.
       return !isAlone(this.membership, this.self.nodeId);
     };
-    log.onRewriteFailed = (message) => this.logger.warn("rewrite_failed", { message });
+    log.rewriter.onFailed = (message) => this.logger.warn("rewrite_failed", { message });
     log.reader.buffers.onRetire = () => consensus.wantTurn();
     this.disk.onWake = () => consensus.wantTurn();
     // Handle messages from peers at once: a follower must not answer a read before it has processed a commit index that has already arrived.

@@ -57,10 +57,11 @@ export function keyOfId(
     id !== undefined &&
     producerId >= 0 &&
     [id, id.replaced, id.committed].some((run) => run.producerId === producerId);
+  const isOwn = (id: IdState): boolean => hasTaken(user, id) || hasScopeOf(user, id);
   // Nearly every batch ends here, whatever the number of scopes.
   for (const key of [name, own]) {
     const id = ids.get(key);
-    if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
+    if (id !== undefined && isHeld(id) && isOwn(id)) return key;
   }
   const met = ids
     .named(name)
@@ -77,11 +78,14 @@ export function keyOfId(
   // An operator may only have fenced a wider id. If it has a producer, its first transaction fences the token's own id.
   const isReserved = (id: IdState): boolean =>
     !mayUseId(shares, user, id) && !covers(ownerOfId(shares, id), user.scope);
+  const [held, reserved] = [met.find(isHeld), met.find(isReserved)];
+  // The first transaction would widen the id to the token's scope, which meets the reserved one.
+  if (held !== undefined) return (isOwn(held) ? held : (reserved ?? held)).key;
   const meant =
-    met.find(isHeld) ??
     met.find(isInTheWay) ??
     exact ??
-    met.find(isReserved) ??
+    met.find(isOwn) ??
+    reserved ??
     met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);

@@ -246,6 +246,16 @@ describe("transactional ids", () => {
     },
   );
 
+  test("are not widened by a first transaction to the scope of another producer", async () => {
+    await using scene = await startScene({ env });
+    const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
+    await take(a, "sink");
+    const first = await transactor(() => wide, "sink");
+    const second = await transactor(() => bc, "sink");
+
+    expect([await first.open("a.t"), await second.open("b.t")]).toEqual([53, 0]);
+  });
+
   test("that have had no transaction never run beside a later producer", async () => {
     await using scene = await startScene({ env });
     const [wide, a, bc] = await clients(scene, "wide", "a", "bc");

@@ -74,6 +74,8 @@ export const FEATURE = {
   storedTransfers: 5,
   /** Feature: neighbouring aborted ranges are joined, and compaction by key releases them (`compaction-marks.ts`). */
   freedRanges: 5,
+  /** Feature: the removal of a committed transaction says that it was one, for a repair. */
+  notedCommits: 5,
   /** Feature: every leader records its backup window in the bucket, so the records of other windows can go. */
   bucketWindows: 5,
   /** Feature: a transactional id names the log that gave it its epoch, and marks the first transaction of an epoch. */

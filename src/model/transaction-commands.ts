@@ -2,6 +2,7 @@
 // state files have them in order. A range whose transaction has no value is aborted: lost state hides records.
 //
 //   transaction        key: number u64            value: start ms u64 | log id 8 | is committed u16 | id as UTF-8
+//                      key: number u64 | 1 u8     only removed, together with a committed transaction
 //                      no key                     value: the highest number so far, u64
 //   transactionRange   key: first offset u64      value: next offset u64 | number u64
 //   positionPending    key: number u64 | group    value: next offset + 1 u64 | order u64 | leader epoch i32 | metadata
@@ -100,6 +101,16 @@ export const transactionSet = (head: TransactionHead): KeyedCommand =>
 /** The command that aborts an open transaction, or forgets a committed one that has no ranges left. */
 export const transactionRemoved = (number: number): KeyedCommand =>
   commandOf(transactionPlace(keyOf(number)), undefined);
+
+/**
+ * The command that goes with the removal of a committed transaction, and changes no state. A delta keeps only the last command of
+ * a key, and so could not tell that removal from an abort. Needs `FEATURE.notedCommits`.
+ */
+export const commitNoted = (number: number): KeyedCommand =>
+  commandOf(transactionPlace(keyOf(number, Uint8Array.of(1))), undefined);
+
+/** Whether a key of the table `transaction` is that of `commitNoted`. */
+export const isCommitNote = (key: Uint8Array): boolean => key.length > NUMBER_BYTES;
 
 /** Decodes the command of `transactionSet`. */
 export const decodeTransaction = (key: Uint8Array, value: Uint8Array): TransactionHead => ({

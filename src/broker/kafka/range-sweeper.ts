@@ -4,6 +4,7 @@
 import { FEATURE } from "../../model/features.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import {
+  commitNoted,
   rangeRemoved,
   rangeSet,
   type TransactionRange,
@@ -47,7 +48,9 @@ export class RangeSweeper {
     const { transactions } = state;
     for (const one of transactions.committed()) {
       for (const range of transactions.rangesOf(one)) yield [rangeRemoved(range, range.first)];
-      yield [transactionRemoved(one.head.number)];
+      const { number } = one.head;
+      const note = state.featureLevel >= FEATURE.notedCommits ? [commitNoted(number)] : [];
+      yield [transactionRemoved(number), ...note];
     }
     if (clock.monotonicMs() - this.#abortedMs < this.#tuning.retentionPassMs) return;
     const { packedRangesKept } = this.#tuning;

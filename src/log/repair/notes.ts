@@ -88,8 +88,8 @@ export class RepairNotes {
   settlement(nowMs: number): Uint8Array {
     const { transactions, outline } = this;
     const writer = new ByteWriter();
-    const settling = transactions.commands(this.#positions.holders());
-    for (const command of [...settling, ...this.#fences.commands()]) putCommand(writer, command);
+    for (const command of [...transactions.commands(), ...this.#fences.commands()])
+      putCommand(writer, command);
     this.#positions.put(
       writer,
       hourOf(nowMs),

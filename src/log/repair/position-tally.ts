@@ -55,11 +55,6 @@ export class PositionTally {
     if (holders.size === 0) this.#held.delete(name);
   }
 
-  /** The numbers of the transactions that hold offsets. */
-  holders(): number[] {
-    return [...this.#held.values()].flatMap((holders) => [...holders.keys()]);
-  }
-
   /**
    * Writes the commands that move the groups of committed transactions, and drop all held offsets.
    * @param hour The time of those commits, from `hourOf`.

@@ -16,6 +16,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
   decodeRange,
   decodeTransaction,
+  isCommitNote,
   NO_LOG_TAG,
   numberIn,
   type PartitionPlace,
@@ -85,7 +86,8 @@ export class TransactionTally {
       const place = partitionKey(topicId, partition);
       const ranges = this.#ranges.getOrInsertComputed(place, () => new Map());
       note(ranges, isSet ? decodeRange(key, keyedValueOf(item)) : undefined);
-    } else if (key.length > 0) {
+    } else if (isCommitNote(key)) this.#committed.add(numberIn(key));
+    else if (key.length > 0) {
       const head = isSet ? decodeTransaction(key, keyedValueOf(item)) : undefined;
       if (head?.isCommitted === true) this.#committed.add(head.number);
       note(this.#heads, head);
@@ -158,15 +160,12 @@ export class TransactionTally {
   /**
    * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
    * has the tag of another log.
-   * @param holding The numbers of the transactions that still hold offsets of groups.
    */
-  *commands(holding: Iterable<number>): Generator<KeyedCommand> {
-    const [swept, open] = [new Set<number>(), this.open()];
-    const unfinished = new Set([...holding, ...open.map(({ number }) => number)]);
+  *commands(): Generator<KeyedCommand> {
+    const swept = new Set<number>();
     for (const [key, hiding] of this.#settle()) {
       const place = placeOf(key);
       for (const range of hiding) {
-        unfinished.add(range.number);
         const isCommitted = this.#committed.has(range.number);
         if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
         if (!isCommitted || range.removedAt > 0) continue;
@@ -174,11 +173,12 @@ export class TransactionTally {
         swept.add(range.number);
       }
     }
-    // A state file does not tell whether such a range was swept after a commit that is lost. Then a pack has its records.
-    for (const number of unfinished.difference(this.#committed))
-      for (const [key, range] of this.#freed.get(number) ?? []) yield rangeSet(placeOf(key), range);
     // The order of the removals must prove the commit to the next repair or export too.
     for (const number of swept) yield transactionRemoved(number);
+    const open = this.open();
+    // If the end that is lost was a commit, a pack may have these records.
+    for (const { number } of open)
+      for (const [key, range] of this.#freed.get(number) ?? []) yield rangeSet(placeOf(key), range);
     const newest = new Map(open.map((head) => [head.id, head]));
     for (const head of open)
       yield newest.get(head.id) === head

@@ -226,68 +226,84 @@ test.each(["first half", "second half"])(
   },
 );
 
+// The steps of a commit: its entry, the removals of its two ranges, and the removal of the transaction.
+// A new segment begins before the step `sealed`, and the record is packed after the step `packed`.
 test.each([
-  { rest: "a record", lostSweeps: 3 },
-  { rest: "a record", lostSweeps: 1 },
-  { rest: "an offset", lostSweeps: 0 },
-])(
-  "a repair hides the packed record of a transaction with $rest, if its commit and $lostSweeps removals are lost",
-  ({ rest, lostSweeps }) => {
-    const options = {
-      limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
-      tuning: { broker: { rangesSweptMax: 1 } },
-    };
-    let node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
-    const [packed, local] = [node.topic("packed"), node.topic("local")];
-    // The files stay as they are: most of their bytes belong to a topic that was compacted, and so is never packed.
-    for (const policy of ["compact", "delete"]) {
-      const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
-      node.good(node.broker.configureTopics([{ name: "local", changesOf }]));
-    }
-    const fillSegment = () => {
-      const { segments } = node.replica.log;
-      for (const { sequence } = segments.active; segments.active.sequence === sequence; )
-        node.produce(local, "x".repeat(3000), { key: `${node.replica.appliedIndex}` });
-    };
-    const producer = new SimTransactor(() => node, "p");
-    if (rest === "a record") producer.write(local, 0, [["k", "other half"]]);
-    else producer.position("g", "local", 7);
-    producer.write(packed, 0, ["half"]);
-    node.produce(packed, "plain");
-    for (let i = 0; i < 3; i++) fillSegment();
-    {
-      using _ = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
-      node.rest();
-      producer.end(true);
-    }
-    const commit = node.replica.appliedIndex;
-    node.until(() => node.replica.appliedIndex >= commit + lostSweeps);
-    {
-      // The other removals and the pack get a segment of their own, whose delta does not tell their order.
-      using _ = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
-      fillSegment();
-    }
-    node.until(() => node.replica.state.transactions.rangeCount === 0);
-    const { objects } = startTiering(node, {}).store;
-    node.until(() => node.replica.state.byId(packed).packedEnd[0] > 0);
+  { lost: [0, 1, 2, 3], sealed: 4, packed: 3, isShown: false },
+  { lost: [0, 1, 3], sealed: 2, packed: 2, isShown: false },
+  { lost: [0, 1], sealed: 2, packed: 3, isShown: true },
+  { lost: [0], sealed: 1, packed: 3, isShown: true, isAllPacked: true },
+  { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true },
+])("a packed transaction is whole after the loss of the steps $lost", (story) => {
+  const options = {
+    limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
+    tuning: { broker: { rangesSweptMax: 1 } },
+  };
+  let node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
+  const [packed, local] = [node.topic("packed"), node.topic("local")];
+  // The files stay as they are: most of their bytes belong to a topic that was compacted, and so is never packed.
+  for (const policy of ["compact", "delete"]) {
+    const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
+    node.good(node.broker.configureTopics([{ name: "local", changesOf }]));
+  }
+  const fillSegment = () => {
+    const { segments } = node.replica.log;
+    for (const { sequence } = segments.active; segments.active.sequence === sequence; )
+      node.produce(local, "x".repeat(3000), { key: `${node.replica.appliedIndex}` });
+  };
+  const { tick } = RangeSweeper.prototype;
+  using sweeper = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
+  const [producer, other] = ["p", "q"].map((id) => new SimTransactor(() => node, id));
+  const second = story.isAllPacked ? node.topic("second") : local;
+  producer.write(second, 0, [["k", "other half"]]);
+  producer.write(packed, 0, ["half"]);
+  for (const group of ["g", "overtaken"]) producer.position(group, "local", 7);
+  node.produce(packed, "plain");
+  fillSegment();
+  // This commit is always lost, so the transaction seems to hold one offset for ever.
+  other.position("overtaken", "local", 8);
+  other.end(true);
+  const lost = new Set([node.replica.appliedIndex]);
+  const sweep = () => {
+    const { appliedIndex } = node.replica;
+    sweeper.mockImplementationOnce(tick);
+    node.until(() => node.replica.appliedIndex > appliedIndex);
+  };
+  sweep();
+  for (let i = 0; i < 2; i++) fillSegment();
+  let objects = new Map();
+  for (const [i, step] of [() => producer.end(true), sweep, sweep, sweep].entries()) {
+    if (i === story.sealed) fillSegment();
+    node.rest();
+    step();
+    if (story.lost.includes(i)) lost.add(node.replica.appliedIndex);
+    if (i !== story.packed) continue;
+    if (story.sealed > i) fillSegment();
+    ({ objects } = startTiering(node, {}).store);
+    for (const topic of story.isAllPacked ? [packed, second] : [packed])
+      node.until(() => node.replica.state.byId(topic).packedEnd[0] > 0);
     fillSegment();
-    for (const topic of [packed, local]) node.produce(topic, "last", { key: "last" });
-    runFor(node, 200);
-    expect(node.texts(packed)).toEqual(["half", "plain", "last"]);
+  }
+  for (const topic of [packed, local, second]) node.produce(topic, "last", { key: "last" });
+  runFor(node, 200);
+  expect(node.replica.state.transactions.committed()).toBeEmpty();
+  expect(node.texts(packed)).toEqual(["half", "plain", "last"]);
 
-    const lost = Array.from({ length: 1 + lostSweeps }, (_, i) => commit + i);
-    loseEntries(node.disk.files, new Set(lost));
-    planRepair(node.disk.files, () => 7000).apply();
-    node = node.restarted(options);
-    const { store } = startTiering(node, {});
-    for (const [name, bytes] of objects) store.objects.set(name, bytes);
-    node.until(() => node.replica.state.transactions.openCount === 0);
+  loseEntries(node.disk.files, lost);
+  const plan = planRepair(node.disk.files, () => 7000);
+  plan.apply();
+  node = node.restarted(options);
+  const { store } = startTiering(node, {});
+  for (const [name, bytes] of objects) store.objects.set(name, bytes);
+  node.until(() => node.replica.state.transactions.openCount === 0);
 
-    expect(exported(node, "local")).not.toContain("other half");
-    expect(node.broker.groupOffsets(local, "g")[0]).toBeUndefined();
-    expect(node.texts(packed)).toEqual(["plain", "last"]);
-  },
-);
+  expect([
+    node.texts(packed).includes("half"),
+    node.texts(second).includes("other half"),
+    node.broker.groupOffsets(local, "g")[0] !== undefined,
+    plan.abortedTransactions === 0,
+  ]).toEqual(Array(4).fill(story.isShown));
+});
 
 test("a restored log aborts the open transaction, and fences its producer", () => {
   let node = SimNode.ready(simDisk(), OPTIONS);

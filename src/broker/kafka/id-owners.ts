@@ -39,6 +39,27 @@ const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
   hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id));
 
+/**
+ * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
+ * fenced it, and if it has a producer, its first transaction fences the token's own id.
+ */
+function isRival(shares: Shares, user: IdUser, id: Owned): boolean {
+  const owner = ownerOfId(shares, id);
+  return overlap(user.scope, owner) && !mayUseId(shares, user, id) && !covers(owner, user.scope);
+}
+
+/** Whether a write of a token would widen an id to a scope in which another id of its name is a rival. */
+export const widensIntoRival = (
+  shares: Shares,
+  ids: Ids,
+  key: string,
+  user: IdUser,
+  id: Owned,
+): boolean =>
+  !hasTaken(user, id) &&
+  !hasScopeOf(user, id) &&
+  ids.named(partsOfName(key).name).some((other) => isRival(shares, user, other));
+
 interface Ids {
   get(key: string): IdState | undefined;
   named(name: string): (IdState & { readonly key: string })[];
@@ -57,11 +78,10 @@ export function keyOfId(
     id !== undefined &&
     producerId >= 0 &&
     [id, id.replaced, id.committed].some((run) => run.producerId === producerId);
-  const isOwn = (id: IdState): boolean => hasTaken(user, id) || hasScopeOf(user, id);
   // Nearly every batch ends here, whatever the number of scopes.
   for (const key of [name, own]) {
     const id = ids.get(key);
-    if (id !== undefined && isHeld(id) && isOwn(id)) return key;
+    if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
   }
   const met = ids
     .named(name)
@@ -75,17 +95,12 @@ export function keyOfId(
     hasWritten(id) &&
     (exact === undefined ||
       (exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
-  // An operator may only have fenced a wider id. If it has a producer, its first transaction fences the token's own id.
-  const isReserved = (id: IdState): boolean =>
-    !mayUseId(shares, user, id) && !covers(ownerOfId(shares, id), user.scope);
-  const [held, reserved] = [met.find(isHeld), met.find(isReserved)];
-  // The first transaction would widen the id to the token's scope, which meets the reserved one.
-  if (held !== undefined) return (isOwn(held) ? held : (reserved ?? held)).key;
   const meant =
+    met.find(isHeld) ??
     met.find(isInTheWay) ??
     exact ??
-    met.find(isOwn) ??
-    reserved ??
+    met.find((id) => hasTaken(user, id)) ??
+    met.find((id) => isRival(shares, user, id)) ??
     met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);

@@ -25,7 +25,7 @@ import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { type IdUser, keyOfId, mayUseId } from "./id-owners.ts";
+import { type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
 import { RangeSweeper } from "./range-sweeper.ts";
@@ -238,6 +238,8 @@ export class KafkaTransactions {
     const hasMoved = old.phase === "open" ? old.hasMoved : undefined;
     const state = { ...old, isFirst, hasMoved, scope: this.#scopeOf(sender) };
     if (state.scope !== old.scope || old.phase === "none") {
+      if (this.#isScoped && widensIntoRival(this.#parts.shares, this.#ids, id, sender, old))
+        return fail("transactionalIdAuthorizationFailed");
       this.#fenceNamesakes(sender);
       if (state.transaction > 0) this.#ids.write(id, state);
     }

@@ -1,6 +1,7 @@
 // Tokens of different scopes use the same names for groups, members and transactional ids.
 
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import * as idOwners from "../../../src/broker/kafka/id-owners.ts";
 import { DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS } from "../../../src/kafka/admin/transactions.ts";
 import { CODE } from "../../../src/kafka/codes.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
@@ -246,14 +247,31 @@ describe("transactional ids", () => {
     },
   );
 
-  test("are not widened by a first transaction to the scope of another producer", async () => {
+  test.each(["sink", "sink@scope:a.*"])(
+    "are not widened as %s to the scope of another producer",
+    async (name) => {
+      await using scene = await startScene({ env });
+      const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
+      await take(a, "sink");
+      const first = await transactor(() => wide, name);
+      const second = await transactor(() => bc, "sink");
+
+      expect([await first.open("a.t"), await second.open("b.t")]).toEqual([53, 0]);
+    },
+  );
+
+  test("let a widened token end its transaction beside another producer", async () => {
     await using scene = await startScene({ env });
     const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
-    await take(a, "sink");
-    const first = await transactor(() => wide, "sink");
-    const second = await transactor(() => bc, "sink");
+    let client = a;
+    const [first, second] = [
+      await transactor(() => client, "sink"),
+      await transactor(() => bc, "sink"),
+    ];
+    expect([await first.open("a.t"), await second.open("b.t")]).toEqual([0, 0]);
 
-    expect([await first.open("a.t"), await second.open("b.t")]).toEqual([53, 0]);
+    client = wide;
+    expect([await first.end(true), await second.end(true)]).toEqual([0, 0]);
   });
 
   test("that have had no transaction never run beside a later producer", async () => {
@@ -316,6 +334,8 @@ describe("transactional ids", () => {
   test("of overlapping tokens both go on after an operator's fencing", async () => {
     await using scene = await startScene({ env });
     const [a, bc, wide, dev] = await clients(scene, "a", "bc", "wide", "dev");
+    // Release 0.4.0 lets two such ids arise.
+    using _ = spyOn(idOwners, "widensIntoRival").mockReturnValue(false);
     await take(a, "sink");
     const [first, second] = [
       await transactor(() => bc, "sink"),

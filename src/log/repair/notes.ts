@@ -10,6 +10,7 @@ import {
 } from "../../model/command-codec.ts";
 import { hourOf } from "../../model/group-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
+import type { PartitionPlace } from "../../model/transaction-commands.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import type { DeltaBuilder } from "../state/delta.ts";
 import { PositionTally } from "./position-tally.ts";
@@ -88,13 +89,13 @@ export class RepairNotes {
   settlement(nowMs: number): Uint8Array {
     const { transactions, outline } = this;
     const writer = new ByteWriter();
-    for (const command of [...transactions.commands(), ...this.#fences.commands()])
+    const exists = ({ topicId, partition }: PartitionPlace): boolean =>
+      partition < (outline.topics.get(topicId)?.partitions ?? 0);
+    const holding = this.#positions.held(exists).map(({ number }) => number);
+    for (const command of [...transactions.commands(holding), ...this.#fences.commands()])
       putCommand(writer, command);
-    this.#positions.put(
-      writer,
-      hourOf(nowMs),
-      ({ topicId, partition }) => partition < (outline.topics.get(topicId)?.partitions ?? 0),
-      (number) => transactions.isCommitted(number),
+    this.#positions.put(writer, hourOf(nowMs), exists, (number) =>
+      transactions.isCommitted(number),
     );
     return writer.written();
   }

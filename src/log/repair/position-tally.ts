@@ -55,6 +55,12 @@ export class PositionTally {
     if (holders.size === 0) this.#held.delete(name);
   }
 
+  /** The offsets that are still held in existing partitions, the oldest first. */
+  held(exists: (place: PartitionPlace) => boolean): Held[] {
+    const all = [...this.#held.values()].flatMap((holders) => [...holders.values()]);
+    return all.filter(exists).sort((left, right) => left.order - right.order);
+  }
+
   /**
    * Writes the commands that move the groups of committed transactions, and drop all held offsets.
    * @param hour The time of those commits, from `hourOf`.
@@ -65,8 +71,7 @@ export class PositionTally {
     exists: (place: PartitionPlace) => boolean,
     isCommitted: (number: number) => boolean,
   ): void {
-    const all = [...this.#held.values()].flatMap((holders) => [...holders.values()]);
-    for (const held of all.filter(exists).sort((left, right) => left.order - right.order)) {
+    for (const held of this.held(exists)) {
       const { topicId, partition, nextOffset, number } = held;
       putCommand(writer, positionRemoved(number, held));
       if (held.isPassed || !isCommitted(number)) continue;

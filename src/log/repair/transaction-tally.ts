@@ -160,12 +160,15 @@ export class TransactionTally {
   /**
    * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
    * has the tag of another log.
+   * @param holding The numbers of the transactions that still hold offsets of groups.
    */
-  *commands(): Generator<KeyedCommand> {
-    const swept = new Set<number>();
+  *commands(holding: readonly number[]): Generator<KeyedCommand> {
+    const [swept, open] = [new Set<number>(), this.open()];
+    const unfinished = new Set([...holding, ...open.map(({ number }) => number)]);
     for (const [key, hiding] of this.#settle()) {
       const place = placeOf(key);
       for (const range of hiding) {
+        unfinished.add(range.number);
         const isCommitted = this.#committed.has(range.number);
         if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
         if (!isCommitted || range.removedAt > 0) continue;
@@ -175,9 +178,8 @@ export class TransactionTally {
     }
     // The order of the removals must prove the commit to the next repair or export too.
     for (const number of swept) yield transactionRemoved(number);
-    const open = this.open();
-    // If the end that is lost was a commit, a pack may have these records.
-    for (const { number } of open)
+    // If a commit is lost with all its proofs, a pack may have these records.
+    for (const number of unfinished.difference(this.#committed))
       for (const [key, range] of this.#freed.get(number) ?? []) yield rangeSet(placeOf(key), range);
     const newest = new Map(open.map((head) => [head.id, head]));
     for (const head of open)

@@ -234,10 +234,13 @@ test.each([
   { lost: [0, 1], sealed: 2, packed: 3, isShown: true },
   { lost: [0], sealed: 1, packed: 3, isShown: true, isAllPacked: true },
   { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true },
+  { lost: [0, 1], sealed: 2, packed: 3, isShown: false, level: 4 },
+  { lost: [0], sealed: 1, packed: 3, isShown: false, isAllPacked: true, level: 4 },
 ])("a packed transaction is whole after the loss of the steps $lost", (story) => {
   const options = {
     limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
     tuning: { broker: { rangesSweptMax: 1 } },
+    featureLevelMax: story.level,
   };
   let node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
   const [packed, local] = [node.topic("packed"), node.topic("local")];
@@ -301,8 +304,8 @@ test.each([
     node.texts(packed).includes("half"),
     node.texts(second).includes("other half"),
     node.broker.groupOffsets(local, "g")[0] !== undefined,
-    plan.abortedTransactions === 0,
-  ]).toEqual(Array(4).fill(story.isShown));
+  ]).toEqual(Array(3).fill(story.isShown));
+  expect(plan.abortedTransactions).toBe(Number(story.lost.includes(3)));
 });
 
 test("a restored log aborts the open transaction, and fences its producer", () => {

@@ -177,7 +177,7 @@ export class KafkaTransactions {
       const isBehind = isHolder && isSameRun(sender, old.replaced);
       if (isBehind && old.epoch < EPOCH_MAX) return succeed(old);
       if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
-      if (!isHolder) this.#fenceNamesakes(sender);
+      if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
       // Operators fence with this request, so an id changes its owner only by a write.
       const isOwn = old === undefined || old.scope === sender.scopeName;
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
@@ -196,10 +196,10 @@ export class KafkaTransactions {
     });
   }
 
-  /** Fences the producers of the other ids that have the sender's name, and a scope that it covers. */
-  #fenceNamesakes(sender: Transactor): void {
+  /** Fences the producers of the other ids that have a name, and a scope that the sender covers. */
+  #fenceNamesakes(sender: Transactor, name: string): void {
     if (!this.#isScoped) return;
-    for (const other of this.#ids.named(sender.name ?? sender.id)) {
+    for (const other of this.#ids.named(name)) {
       if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
       if (other.phase === "open") this.#fence(other.key, { ...other, epoch: EPOCH_MAX }, "fenced");
       else if (other.epoch < EPOCH_MAX || other.replaced.producerId >= 0)
@@ -214,6 +214,7 @@ export class KafkaTransactions {
       if (transaction !== undefined)
         return isNamed(state, transaction) ? succeed(transaction) : fail("invalidTransactionState");
       const opened = this.#opened(sender, state);
+      if (!opened.ok) return opened;
       const [running, now] = [this.logged.running.get(id), this.#ids.get(id)];
       if (running === undefined || now === undefined || connectedMs < running.connectedMs)
         return opened;
@@ -240,7 +241,7 @@ export class KafkaTransactions {
     if (state.scope !== old.scope || old.phase === "none") {
       if (this.#isScoped && widensIntoRival(this.#parts.shares, this.#ids, id, sender, old))
         return fail("transactionalIdAuthorizationFailed");
-      this.#fenceNamesakes(sender);
+      this.#fenceNamesakes(sender, partsOfName(id).name);
       if (state.transaction > 0) this.#ids.write(id, state);
     }
     if (state.phase === "open")
@@ -289,6 +290,7 @@ export class KafkaTransactions {
     const running = this.logged.running.get(sender.id);
     if (running === undefined) return this.#decide(() => writable);
     const lowest = this.logged.noteSequence(running, batch);
+    if (!writable.ok) return this.#decide(() => writable);
     // A partition takes any first batch of an unknown producer. But that may have overtaken one that was refused.
     const firstSequence = sender.isVersionTwo && state.isStrict ? 0 : (lowest ?? Infinity);
     if (sequences.known.batches === 0 && batch.sequence > firstSequence)

@@ -274,6 +274,28 @@ describe("transactional ids", () => {
     expect([await first.end(true), await second.end(true)]).toEqual([0, 0]);
   });
 
+  test("store no batch of a widened token beside another producer", async () => {
+    await using scene = await startScene({ env });
+    const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
+    let client = a;
+    const first = await transactor(() => client, "sink", { isVersionTwo: true });
+    await transactor(() => bc, "sink");
+    expect(await first.send(0, "one", 0, "a.t")).toBe(0);
+
+    client = wide;
+    expect(await first.send(1, "two", 0, "a.t")).toBe(53);
+  });
+
+  test("that a write widens under their full name fence their namesakes", async () => {
+    await using scene = await startScene({ env });
+    const [a, c, wide] = await clients(scene, "a", "c", "wide");
+    const first = await transactor(() => a, "sink");
+    expect([await first.open("a.t"), await take(c, "sink")]).toEqual([0, 0]);
+    const second = await transactor(() => wide, "sink@scope:c.*");
+
+    expect([await second.open("a.t"), await first.end(true)]).toEqual([0, 90]);
+  });
+
   test("that have had no transaction never run beside a later producer", async () => {
     await using scene = await startScene({ env });
     const [wide, a, bc] = await clients(scene, "wide", "a", "bc");

@@ -24,6 +24,9 @@ async function step(name: string, command: readonly string[]): Promise<boolean> 
 
 const script = (name: string): string[] => [process.execPath, "run", "--silent", name];
 
+/** The files that run at once. Most slow ones start a cluster, which misses its deadlines on a quarter of two processors. */
+const WORKERS: Record<Tier, number> = { quick: 4, threads: 4, rest: 3, all: 3, java: 1 };
+
 /** Runs test files. Returns whether all passed. */
 async function runTests(tier: Tier, options: readonly string[]): Promise<boolean> {
   const files = filesOf(tier);
@@ -35,7 +38,7 @@ async function runTests(tier: Tier, options: readonly string[]): Promise<boolean
     [
       ...[process.execPath, "test", "--only-failures", "--timeout", "300000"],
       // Test files share the modules of their worker process, so that each module is loaded and compiled once.
-      ...[`--parallel=${tier === "java" ? 1 : 4}`, "--no-isolate", "--timings=test/timings.json"],
+      ...[`--parallel=${WORKERS[tier]}`, "--no-isolate", "--timings=test/timings.json"],
       ...options,
       ...files.map((file) => `./${file}`),
     ],

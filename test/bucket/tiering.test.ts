@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, statSync } from "node:fs";
 import { listAll } from "../../src/bucket/port.ts";
+import { isLongRun } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { makeTopic, send } from "../support/process/cluster-client.ts";
@@ -10,7 +11,7 @@ import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { runCommand, SMALL_SEGMENTS, waitUntil } from "../support/process/node.ts";
 import { headersOf, produceBatch, readAll } from "../support/process/node-client.ts";
 
-const LOCAL_BYTES = 12 << 20;
+const LOCAL_BYTES = (isLongRun ? 12 : 6) << 20;
 /** The budget leaves out preallocated segments, indexes and saved state. */
 const SPARE_BYTES = 5 << 20;
 const PARTITIONS = 4;

@@ -1,5 +1,5 @@
 // Renews certificates that expire after some seconds with the commands of docs/operating/tls.md while clients write,
-// and after they have expired. For a longer test: `CERTIFICATE_S=60 RENEWALS=8`.
+// and after they have expired. For a longer test: `RENEWALS=8`.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync } from "node:fs";
@@ -10,7 +10,7 @@ import { ClusterLoad } from "../support/load/cluster.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { headersOf } from "../support/process/node-client.ts";
 
-const { CERTIFICATE_S = "45", RENEWALS = "2" } = process.env;
+const { CERTIFICATE_S = "60", RENEWALS = "2" } = process.env;
 const VALID_S = Number(CERTIFICATE_S);
 setDefaultTimeout(120_000 + Number(RENEWALS) * (VALID_S + 20) * 1000);
 /** Longest time that a leader election may take on a busy machine. */

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Browser, Page } from "playwright-core";
 import type { Ayder } from "../../src/client/mod.ts";
-import { hasTools } from "../support/available.ts";
+import { hasTools, isLongRun } from "../support/available.ts";
 import { fillShop, patientClient, SKEWED_RECORDS } from "../support/console-data.ts";
 import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";
 import { type Cluster, startCluster } from "../support/process/cluster.ts";
@@ -395,20 +395,21 @@ describe.if(hasTools("chromium"))("the console's topics, in Chromium", () => {
     await open("topics", look, options);
   });
 
-  test("10,000 topics are paged and searched", async () => {
+  test("many topics are paged and searched", async () => {
+    const count = isLongRun ? 10_000 : 1200;
     const { total } = await ayder.cluster.json<{ total: number }>({
       path: "/broker/topics?limit=1",
     });
     let next = total;
     const create = async (): Promise<void> => {
-      while (next < 10_000) await ayder.topics.create(`tenant-${next++}`, { partitions: 1 });
+      while (next < count) await ayder.topics.create(`tenant-${next++}`, { partitions: 1 });
     };
-    await Promise.all(Array.from({ length: 50 }, create));
+    await Promise.all(Array.from({ length: 10 }, create));
     await open("topics", async (page) => {
-      await note(page, "100 of 10,000 topics");
+      await note(page, `100 of ${count.toLocaleString("en")} topics`);
       await link(page, "Next").click();
       await link(page, "tenant-1100").waitFor();
-      await page.getByLabel("Search topics").fill("NT-999");
+      await page.getByLabel("Search topics").fill(isLongRun ? "NT-999" : "NT-99");
       await page.keyboard.press("Enter");
       await note(page, "11 topics");
     });

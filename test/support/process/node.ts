@@ -206,7 +206,7 @@ export async function runCommand(
 export async function waitUntil<T>(
   what: string,
   ask: () => T | undefined | Promise<T | undefined>,
-  boundMs = 60_000,
+  boundMs = 120_000,
 ): Promise<T> {
   const startMs = performance.now();
   for (;;) {

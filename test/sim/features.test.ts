@@ -37,6 +37,7 @@ const DRAWS: Record<string, number> = {
   bucketClaims: cluster.bucket,
   uploadReports: cluster.bucket,
   freedRanges: cluster.txn,
+  notedCommits: cluster.txn,
   bucketWindows: cluster.bucket,
   hooks: cluster.hooks,
   hookDeliveries: cluster.hooks,

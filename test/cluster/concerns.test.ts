@@ -168,7 +168,8 @@ test("without followers, changes of topics, rules, offsets, keys and transaction
   await using cluster = await startCluster({
     env: { ...LASTING_LEADER, RF_WRITE_TIMEOUT_MS: String(SHORT_MS) },
   });
-  await makeTopic(cluster, TOPIC);
+  // The requests arrive in any order, and a write behind the deletion of its topic would wait for a new one.
+  for (const topic of [TOPIC, "doomed"]) await makeTopic(cluster, topic);
   const leader = await cluster.leader();
   const timeoutMs = 30_000;
   for (const value of ["a", "b"])
@@ -187,7 +188,7 @@ test("without followers, changes of topics, rules, offsets, keys and transaction
       partition: 0,
       before_offset: 1,
     }),
-    send(leader, "DELETE", `/broker/topics/${TOPIC}`),
+    send(leader, "DELETE", "/broker/topics/doomed"),
     send(leader, "POST", "/kv/app/new", "value"),
     send(leader, "DELETE", "/kv/app/old"),
     send(leader, "POST", "/broker/txn", {

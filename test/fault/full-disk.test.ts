@@ -1,6 +1,7 @@
 // A full disk: the node refuses writes, answers reads, loses no acknowledged record, and recovers without intervention.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/lib/prng.ts";
@@ -78,7 +79,12 @@ for (const kind of KINDS) {
         load.stop();
         await ended;
 
-        const refusal = await produce(node.url, { topic: TOPIC }, "no room");
+        // Compression and trimming can still give some room back, which these records take.
+        const refusal = await waitUntil("a small write is refused", async () => {
+          await produce(node.url, { topic: "other" }, randomBytes(100_000).toBase64());
+          const reply = await produce(node.url, { topic: "other" }, "no room");
+          return reply.status !== 200 && reply;
+        });
         expect({ status: refusal.status, error: refusal.error }).toEqual({
           status: 507,
           error: "disk_full",

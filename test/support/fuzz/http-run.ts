@@ -17,6 +17,8 @@ export const FUZZ_SETTINGS: Readonly<Record<string, string>> = {
   RF_BEARER_TOKENS: "fuzz@admin=fuzz.*,whole,canary",
   RF_HTTP_ADDR: "127.0.0.1:0",
   RF_IDEMPOTENCY_KEYS_MAX: "10000",
+  // As long as the canary waits for `/ready`. The work of the main thread has a limit of its own.
+  RF_WRITE_TIMEOUT_MS: "30000",
 };
 
 /** Options of one run of the HTTP fuzzer. */

@@ -55,6 +55,8 @@ export class TransactionTally {
   readonly #isDeleted: (topicId: number) => boolean;
   /** The ranges that were removed when their records were already deleted or packed, by the number of their transaction. */
   readonly #freed = new Map<number, (readonly [key: number, range: TransactionRange])[]>();
+  /** By the number of a transaction: the log index of the last removal of one of its offsets. */
+  readonly #releasedAt = new Map<number, number>();
   #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
   #baseIndex = 0;
 
@@ -72,6 +74,8 @@ export class TransactionTally {
     const isSet = item.kind === COMMAND.keyedSet;
     if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
     const table = keyedTableOf(item);
+    if (table === KEYED_TABLE.positionPending && !isSet)
+      this.#releasedAt.set(numberIn(keyedPlaceOf(item).key), index);
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
     const { key, topicId, partition } = keyedPlaceOf(item);
     const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
@@ -164,7 +168,11 @@ export class TransactionTally {
    */
   *commands(holding: readonly number[]): Generator<KeyedCommand> {
     const [swept, open] = [new Set<number>(), this.open()];
-    const unfinished = new Set([...holding, ...open.map(({ number }) => number)]);
+    // A state file that removes a transaction and one of its offsets has its end too. Other offsets lack only their removal.
+    const unended = holding.filter(
+      (number) => (this.#releasedAt.get(number) ?? -1) !== this.#heads.get(number)?.removedAt,
+    );
+    const unfinished = new Set([...unended, ...open.map(({ number }) => number)]);
     for (const [key, hiding] of this.#settle()) {
       const place = placeOf(key);
       for (const range of hiding) {

@@ -236,6 +236,7 @@ test.each([
   { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true },
   { lost: [0, 1], sealed: 2, packed: 3, isShown: false, level: 4 },
   { lost: [0], sealed: 1, packed: 3, isShown: false, isAllPacked: true, level: 4 },
+  { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true, level: 4 },
 ])("a packed transaction is whole after the loss of the steps $lost", (story) => {
   const options = {
     limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },

@@ -6,7 +6,7 @@ import { free } from "../lib/bytes.ts";
 import { POOLED_BYTES_MIN } from "./tuning.ts";
 
 /** Idle buffers. One that is never given back is simply garbage. */
-class Buffers {
+export class Buffers {
   /** Bytes of the buffers that are idle or held. */
   bytes = 0;
   readonly #idle: Buffer[] = [];

@@ -235,6 +235,7 @@ export class KafkaListener implements NodeListener, Owner {
     for (const connection of this.#connections)
       if (isForced) connection.close();
       else connection.leave();
+    if (isForced) this.ranges.clear();
     return new Promise((resolve) => {
       if (this.#connections.size === 0) resolve();
       else this.#allClosed = resolve;

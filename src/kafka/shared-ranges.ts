@@ -138,10 +138,15 @@ export class SharedRanges {
     entry.range = undefined;
   }
 
-  /** Forgets all ranges and readers, if that is due. */
+  /** Calls `clear`, if that is due. */
   expire(nowMs: number): void {
     if (nowMs - this.#forgottenMs < SHARED_RANGES_MS) return;
     this.#forgottenMs = nowMs;
+    this.clear();
+  }
+
+  /** Forgets all ranges and readers. */
+  clear(): void {
     this.#trim(-1);
     this.#readers.clear();
   }

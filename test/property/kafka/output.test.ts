@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/config/mod.ts";
-import { buffers } from "../../../src/kafka/buffers.ts";
+import { Buffers, buffers } from "../../../src/kafka/buffers.ts";
 import { DESCRIBE_GROUPS } from "../../../src/kafka/groups/directory.ts";
 import { JOIN_GROUP } from "../../../src/kafka/groups/membership.ts";
 import { Output } from "../../../src/kafka/output.ts";
@@ -84,11 +84,11 @@ test.each([5000, 40_000])(
 );
 
 test("idle buffers have a limit, and go when none is needed", () => {
-  for (const buffer of Array.from({ length: 40 }, () => buffers.take(1 << 20)))
-    buffers.giveBack(buffer);
-  expect(buffers.bytes).toBe(limits.KAFKA_BUFFER_BYTES);
+  const pool = new Buffers();
+  for (const buffer of Array.from({ length: 40 }, () => pool.take(1 << 20))) pool.giveBack(buffer);
+  expect(pool.bytes).toBe(limits.KAFKA_BUFFER_BYTES);
 
-  buffers.shrink();
-  buffers.shrink();
-  expect(buffers.bytes).toBe(0);
+  pool.shrink();
+  pool.shrink();
+  expect(pool.bytes).toBe(0);
 });

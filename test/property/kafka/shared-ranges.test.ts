@@ -5,6 +5,7 @@ import { limits } from "../../../src/config/mod.ts";
 import { buffers } from "../../../src/kafka/buffers.ts";
 import { SharedRanges } from "../../../src/kafka/shared-ranges.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { heldBytes } from "../../support/kafka-buffers.ts";
 
 const BYTES = 600_000;
 const END = 250;
@@ -12,6 +13,7 @@ const END = 250;
 test.each([1, 2, 3])(
   "readers get their own range, and all memory returns (seed %i)",
   async (seed) => {
+    const before = heldBytes();
     const [random, ranges] = [new Prng(seed), new SharedRanges()];
     const topic = { id: 1, refusal: undefined, partition: () => ({ startOffset: 0 }) };
     const pause = async (): Promise<void> => {
@@ -46,7 +48,7 @@ test.each([1, 2, 3])(
         ranges.expire(nowMs);
         buffers.giveBack(buffers.take(BYTES).fill(255));
         expect([range.records[0], range.records.at(-1)]).toEqual([offset, offset]);
-        expect(buffers.bytes).toBeLessThanOrEqual(limits.KAFKA_BUFFER_BYTES);
+        expect(buffers.bytes).toBeLessThanOrEqual(before + limits.KAFKA_BUFFER_BYTES);
         buffers.giveBack(range.records);
         offset = range.next;
       }
@@ -57,9 +59,7 @@ test.each([1, 2, 3])(
     expect(conversions).toBeLessThan(3 * END);
     await read({});
     expect(origins).toEqual(new Set([undefined, "shared", "ahead"]));
-    ranges.expire(Infinity);
-    buffers.shrink();
-    buffers.shrink();
-    expect(buffers.bytes).toBe(0);
+    ranges.clear();
+    expect(heldBytes()).toBe(before);
   },
 );

@@ -169,5 +169,6 @@ export class Listeners {
     this.isAlive = false;
     this.use(undefined);
     this.serving.alarms.stop();
+    void this.#kafka.stop(true);
   }
 }

@@ -12,6 +12,7 @@ import { Admission } from "../../../src/serving/mod.ts";
 import { limitOf, waitingFetch } from "../../suites/shares/listener-rows.ts";
 import { commit, joining, member, startScene } from "../../suites/shares/scene.ts";
 import { type KafkaClient, only, requestFrame } from "../../support/kafka.ts";
+import { heldBytes } from "../../support/kafka-buffers.ts";
 import { waitUntil } from "../../support/process/node.ts";
 
 setDefaultTimeout(120_000);
@@ -145,6 +146,21 @@ test("many wide fetches begin and wake over several passes of the event loop", a
     Array(readers).fill(1),
   );
   expect(most).toBeWithin(partitions, (readers / 3) * partitions);
+});
+
+test("a listener that stops gives up the ranges that its readers have shared", async () => {
+  const before = heldBytes();
+  {
+    await using scene = await startScene();
+    const [one, other] = [await scene.kafka("b"), await scene.kafka("b")];
+    await one.produce("b.t", 0, [{ value: Buffer.alloc(100_000) }]);
+    await waitUntil("a range is kept", async () => {
+      for (const client of [one, other]) await client.fetch("b.t", 0, 0);
+      return heldBytes() > before;
+    });
+  }
+
+  expect(heldBytes()).toBe(before);
 });
 
 test("a scope has one reserve of the memory for requests, over all threads", () => {

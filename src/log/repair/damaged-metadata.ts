@@ -36,7 +36,7 @@ export function readMetadata(files: Files, problems: string[]): Metadata {
     throw unusable("Cannot repair the directory: it contains no log");
   if (known === undefined) problems.push(`${META_FILE} is missing or damaged`);
   const manifest = readable(() => manifestOf(files));
-  if (manifest?.damage) problems.push(`the running node found damage: ${manifest.damage}`);
+  if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);
   if (manifest === undefined) problems.push(`${MANIFEST_FILE} is missing or damaged`);
   return {
     meta,

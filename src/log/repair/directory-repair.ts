@@ -90,6 +90,8 @@ class Repair {
   readonly #unused: string[] = [];
   /** Names of log files that are so damaged that nothing in them can be read. */
   readonly #hopeless: string[] = [];
+  /** Sequence numbers of the new segments that stand for lost entries and offsets. */
+  readonly #placeholders: number[] = [];
   #nextSequence: number;
   readonly #compacted: ChainEnd;
   /** The last log entry that the repair has found so far. */
@@ -225,6 +227,7 @@ class Repair {
 
   readonly #makeLost: MakeLost = (firstIndex, chain, gaps) => {
     const file = { sequence: this.#nextSequence++, salt: this.#randomSalt() };
+    this.#placeholders.push(file.sequence);
     const part = lostPart(file, firstIndex, chain, gaps);
     this.#notes.mending = part.delta;
     return part;
@@ -333,23 +336,16 @@ class Repair {
     this.#archives.push({ archive, index, isMade: !isThere });
   }
 
-  /** Writes the repaired files, and the manifest last. The repair takes effect only when the manifest is written. */
+  /** The repair takes effect with its manifest. Until then no step may hide a loss from a start or from the next repair. */
   #apply(): void {
     const files = this.#files;
     const { clusterId } = this.#meta;
-    for (const { archive, isMade } of this.#archives) {
-      const { sequence, validBytes } = archive;
-      const header = encodeArchiveHeader(sequence, validBytes, clusterId);
-      if (isMade) this.#make(fileName(sequence, "archive"), header, validBytes);
-    }
-    for (const { sealed, salt, index, delta, isMade } of this.#parts) {
-      const { sequence, validBytes } = sealed;
-      const name = fileName(sequence, "log");
-      const fileBytes = Math.max(validBytes, files.size(name) ?? 0);
-      const header = encodeSegmentHeader({ sequence, salt, fileBytes, clusterId });
-      if (isMade) this.#make(name, header, validBytes);
-      if (delta !== undefined && index instanceof GrowingIndex)
-        writeTables(files, { sequence, clusterId }, index, delta, endOf(sealed));
+    if (!this.#isManifestLost) replaceFile(files, MANIFEST_FILE, encodeChecked(this.#interim()));
+    for (const part of this.#parts) {
+      const { sealed, index, delta } = part;
+      if (delta === undefined || !(index instanceof GrowingIndex)) continue;
+      this.#makeSegment(part);
+      writeTables(files, { sequence: sealed.sequence, clusterId }, index, delta, endOf(sealed));
     }
     const base = this.#rebuildBase();
     const manifest: Manifest = {
@@ -365,6 +361,13 @@ class Repair {
     };
     files.syncDirectory();
     replaceFile(files, MANIFEST_FILE, encodeManifest(manifest));
+    // Beside its intact tables, a file that is filled up looks whole.
+    for (const part of this.#parts) if (part.delta === undefined) this.#makeSegment(part);
+    for (const { archive, isMade } of this.#archives) {
+      const { sequence, validBytes } = archive;
+      const header = encodeArchiveHeader(sequence, validBytes, clusterId);
+      if (isMade) this.#make(fileName(sequence, "archive"), header, validBytes);
+    }
     if (this.#isMetaLost) replaceFile(files, META_FILE, encodeChecked(this.#meta));
     const old = this.#manifest.base;
     if (old !== null && old.sequence !== base?.sequence)
@@ -372,6 +375,23 @@ class Repair {
     for (const name of this.#hopeless) if (files.size(name) !== undefined) files.quarantine(name);
     for (const name of this.#unused) files.remove(name);
     files.syncDirectory();
+  }
+
+  /** The manifest during the repair. It stops a start, and vouches for none of the tables and placeholders that are being written. */
+  #interim(): Manifest {
+    const { segments, incoming } = this.#manifest;
+    const written = new Set(
+      this.#parts.flatMap(({ sealed, delta }) => (delta === undefined ? [] : sealed.sequence)),
+    );
+    return {
+      ...this.#manifest,
+      damage: "A repair was interrupted",
+      nextSequence: this.#nextSequence,
+      incoming: [...incoming, ...this.#placeholders],
+      segments: segments.map((one) =>
+        written.has(one.sequence) ? { ...one, isDerived: false } : one,
+      ),
+    };
   }
 
   /** The full state snapshot for the repaired log: the present one, none, or a new one made from the intact parts of the damaged one. */
@@ -395,11 +415,22 @@ class Repair {
     return { sequence, ...merged };
   }
 
+  #makeSegment({ sealed: { sequence, validBytes }, salt, isMade }: SegmentPart): void {
+    if (!isMade) return;
+    const name = fileName(sequence, "log");
+    const fileBytes = Math.max(validBytes, this.#files.size(name) ?? 0);
+    const { clusterId } = this.#meta;
+    this.#make(name, encodeSegmentHeader({ sequence, salt, fileBytes, clusterId }), validBytes);
+  }
+
+  /** A file gets its length last, so that the next repair notices an unfinished one. */
   #make(name: string, header: Uint8Array, bytes: number): void {
     const size = this.#files.size(name);
     if (size === undefined) this.#files.create(name);
-    if ((size ?? 0) < bytes) this.#files.write(name, bytes - 1, new Uint8Array(1));
     this.#files.write(name, 0, header);
+    this.#files.sync(name);
+    if (Math.max(size ?? 0, header.length) >= bytes) return;
+    this.#files.write(name, bytes - 1, new Uint8Array(1));
     this.#files.sync(name);
   }
 

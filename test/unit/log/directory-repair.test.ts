@@ -6,12 +6,13 @@ import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import type { Files } from "../../../src/log/disk.ts";
 import { fileName, parseFileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
+import { manifestOf, readManifest } from "../../../src/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
 import { planRepair, type RepairPlan } from "../../../src/log/repair/directory-repair.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
 import { replaceFile } from "../../../src/log/run-job.ts";
 import { SimCrash } from "../../support/sim/directory.ts";
+import { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = {
@@ -185,6 +186,60 @@ test("after a repair, the node serves every valid record, refuses the damaged on
   expect(repairs).toBeGreaterThan(SEEDS / 5);
 });
 
+/** The newest segment whose tables a start needs. */
+const tabled = (files: Files): number =>
+  readManifest(files).segments.findLast(({ isDerived }) => isDerived)!.sequence;
+
+test.each(
+  Object.entries({
+    "a sealed segment and its delta": (files: Files) => {
+      for (const kind of ["log", "delta"] as const) {
+        const name = fileName(tabled(files), kind);
+        files.write(name, files.size(name)! >> 2, new Uint8Array(2000).fill(0xaa));
+      }
+    },
+    "a missing segment": (files: Files) => files.remove(fileName(tabled(files), "log")),
+    "a segment that is cut off": (files: Files) =>
+      files.truncate(fileName(tabled(files), "log"), 6000),
+    "a missing archive": (files: Files) =>
+      files.remove(fileName(readManifest(files).archives[0]!.sequence, "archive")),
+    "the missing newest segment": (files: Files) =>
+      files.remove(fileName(readManifest(files).open[0]!, "log")),
+  }),
+)("a repair of %s finds the same loss again, wherever it was interrupted", (_, hurt) => {
+  const options = { limits: { ...SMALL.limits, mergeBytesMin: 1 << 30, mergeDeltasMax: 99 } };
+  const node = written(1).node.restarted(options);
+  for (let i = 0; i < 40; i++) node.produce(KEPT, "more".padEnd(2000, "."));
+  node.rest();
+  const { openFrom } = readManifest(node.disk.files);
+  const { nextOffset } = node.broker.partition(KEPT, 0);
+  hurt(node.disk.files);
+  const lossIn = (files: Files) => {
+    const { lost, lostEntries, skippedOffsets } = planRepair(files, () => 7000);
+    return { lost, lostEntries, skippedOffsets };
+  };
+  const loss = lossIn(node.disk.files);
+  expect(loss.lost.length + loss.skippedOffsets).toBeGreaterThan(0);
+
+  for (let acts = 1, isDone = false; !isDone; acts++) {
+    const files = node.disk.files.copy(Number.POSITIVE_INFINITY);
+    files.crashAfterPrimitives(acts);
+    try {
+      planRepair(files, () => 7000).apply();
+      isDone = true;
+    } catch (error) {
+      if (!(error instanceof SimCrash)) throw error;
+    }
+    files.crashAfterPrimitives(Number.POSITIVE_INFINITY);
+    files.crash();
+    if (manifestOf(files).openFrom === openFrom) expect(lossIn(files), `${acts}`).toEqual(loss);
+    planRepair(files, () => 7000).apply();
+    expect(planRepair(files, () => 7000).problems).toEqual([]);
+    const next = SimNode.ready(new SimDisk({ prng: new Prng(1) }, files), options);
+    expect(next.produce(KEPT, "new")).toBeGreaterThanOrEqual(nextOffset);
+  }
+});
+
 test("a damaged base is rebuilt at the start if the log still contains all entries", () => {
   const node = SimNode.ready(simDisk(), SMALL);
   const topic = node.topic("kept");
@@ -213,7 +268,7 @@ test("damage that a running node recorded in the manifest is repaired, and the r
   expect(refusalOf(node)).toBe("log_corrupt");
 
   const { problems, lost, apply } = plan(node);
-  expect(problems).toEqual([`the running node found damage: ${damage}`]);
+  expect(problems).toEqual([`the manifest notes damage: ${damage}`]);
   expect(lost).toEqual([]);
   apply();
   expect(readable(node.restarted(SMALL))).toEqual(whole);

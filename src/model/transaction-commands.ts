@@ -38,6 +38,9 @@ export interface TransactionRange {
   readonly number: number;
 }
 
+/** The number of a range that a repair has aborted after its records were packed. No transaction has it, and the pack has no hole. */
+export const ABORTED_LATE = 0;
+
 /** Where a group continues if a transaction commits. */
 export interface PendingPosition extends PartitionPlace, GroupNote {
   readonly group: string;

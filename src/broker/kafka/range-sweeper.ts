@@ -4,6 +4,7 @@
 import { FEATURE } from "../../model/features.ts";
 import type { KeyedCommand } from "../../model/keyed-commands.ts";
 import {
+  ABORTED_LATE,
   commitNoted,
   rangeRemoved,
   rangeSet,
@@ -16,6 +17,15 @@ import type { BrokerTuning } from "../tuning.ts";
 
 /** Commands that must share an entry. None for a range that was only looked at. */
 type Change = readonly KeyedCommand[];
+
+/** The ranges up to an offset that hide nothing any more, if the records below it are deleted or packed. */
+function* freedBelow(topic: Topic, partition: number, floor: number): Generator<TransactionRange> {
+  const start = topic.startOffset[partition] ?? 0;
+  for (const range of topic.ranges.get(partition)?.after(0) ?? []) {
+    if (range.next > floor) return;
+    if (range.number !== ABORTED_LATE || range.next <= start) yield range;
+  }
+}
 
 /** Writes the removals on the leader, one step at a time. */
 export class RangeSweeper {
@@ -58,12 +68,10 @@ export class RangeSweeper {
       const isCrowded =
         transactions.rangeCount > packedRangesKept &&
         rangeCountOf(topic) > packedRangesKept / transactions.topics().size;
-      for (const [partition, ranges] of topic.ranges) {
+      for (const partition of topic.ranges.keys()) {
         const floor = this.#floorOf(topic, partition, isCrowded);
-        for (const { first, next } of ranges.after(0)) {
-          if (next > floor) break;
+        for (const { first } of freedBelow(topic, partition, floor))
           yield [rangeRemoved({ topicId: topic.id, partition }, first)];
-        }
         if (state.featureLevel >= FEATURE.freedRanges) yield* this.#joins(topic, partition, floor);
       }
     }
@@ -88,7 +96,8 @@ export class RangeSweeper {
       const before = last;
       last = range;
       if (before?.next === range.first && ranges.isAborted(before) && ranges.isAborted(range)) {
-        last = { ...before, next: range.next };
+        const number = range.number === ABORTED_LATE ? ABORTED_LATE : before.number;
+        last = { first: before.first, next: range.next, number };
         yield [rangeRemoved(place, range.first), rangeSet(place, last)];
       } else if (before !== undefined) yield [];
     }
@@ -101,7 +110,7 @@ export class RangeSweeper {
     const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
     // One step gets no further than this range.
     const [later] =
-      floor > start ? (ranges?.after(start).drop(this.#tuning.rangesSweptMax) ?? []) : [];
+      floor > start ? freedBelow(topic, partition, floor).drop(this.#tuning.rangesSweptMax) : [];
     floor = Math.min(floor, later?.first ?? floor);
     // A group that has committed the last record would lag behind a hole at the end for good.
     for (const [first, next] of ranges?.aborted(start, floor) ?? [])

@@ -92,8 +92,8 @@ export class RepairNotes {
     const exists = ({ topicId, partition }: PartitionPlace): boolean =>
       partition < (outline.topics.get(topicId)?.partitions ?? 0);
     const holding = this.#positions.held(exists).map(({ number }) => number);
-    for (const command of [...transactions.commands(holding), ...this.#fences.commands()])
-      putCommand(writer, command);
+    const ends = transactions.commands(holding, (key) => outline.packed.endOf(key), this.baseIndex);
+    for (const command of [...ends, ...this.#fences.commands()]) putCommand(writer, command);
     this.#positions.put(writer, hourOf(nowMs), exists, (number) =>
       transactions.isCommitted(number),
     );

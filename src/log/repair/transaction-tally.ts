@@ -14,6 +14,7 @@ import {
 import { decodePackedEnd } from "../../model/pack-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../model/record.ts";
 import {
+  ABORTED_LATE,
   decodeRange,
   decodeTransaction,
   isCommitNote,
@@ -32,6 +33,8 @@ import { partitionKey } from "../format/offset-index.ts";
 interface Noted<Value> {
   /** The last known value, also of one that is removed. */
   value: Value | undefined;
+  /** The log index of the entry or state file that first names it. */
+  readonly notedAt: number;
   /** The log index of the entry or state file that removes it; 0 if none does. */
   removedAt: number;
   /** The log index of the state file that has it; 0 if it comes from an entry. */
@@ -41,7 +44,7 @@ interface Noted<Value> {
 type Table<Value> = Map<number, Noted<Value>>;
 
 /** A range that hides records unless its transaction has committed. */
-type Hiding = TransactionRange & Pick<Noted<unknown>, "removedAt">;
+type Hiding = TransactionRange & Pick<Noted<unknown>, "notedAt" | "removedAt">;
 
 /** Takes the commands of state files in any order, and then those of entries in log order. Ask it after the last command. */
 export class TransactionTally {
@@ -54,7 +57,7 @@ export class TransactionTally {
   readonly #floors = new Map<number, { readonly offset: number; readonly index: number }[]>();
   readonly #isDeleted: (topicId: number) => boolean;
   /** The ranges that were removed when their records were already deleted or packed, by the number of their transaction. */
-  readonly #freed = new Map<number, (readonly [key: number, range: TransactionRange])[]>();
+  readonly #freed = new Map<number, (readonly [key: number, range: Hiding])[]>();
   /** By the number of a transaction: the log index of the last removal of one of its offsets. */
   readonly #releasedAt = new Map<number, number>();
   #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
@@ -79,7 +82,12 @@ export class TransactionTally {
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
     const { key, topicId, partition } = keyedPlaceOf(item);
     const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
-      const noted = into.getOrInsert(numberIn(key), { value, removedAt: 0, savedAt: 0 });
+      const noted = into.getOrInsert(numberIn(key), {
+        value,
+        notedAt: index,
+        removedAt: 0,
+        savedAt: 0,
+      });
       const isStale = noted.savedAt >= index + Number(isSaved);
       if (!isStale || noted.removedAt > 0) noted.value = value ?? noted.value;
       if (isStale) return;
@@ -111,8 +119,8 @@ export class TransactionTally {
     const all = new Map<number, Hiding[]>();
     for (const [key, table] of this.#ranges) {
       if (this.#isDeleted(placeOf(key).topicId)) continue;
-      const known = [...table.values()].flatMap(({ value, removedAt }) =>
-        value === undefined ? [] : { ...value, removedAt },
+      const known = [...table.values()].flatMap(({ value, notedAt, removedAt }) =>
+        value === undefined ? [] : { ...value, notedAt, removedAt },
       );
       /** The earliest is last. Those that end before the present range are dropped. */
       const floors = (this.#floors.get(key) ?? []).sort((left, right) => right.index - left.index);
@@ -165,8 +173,17 @@ export class TransactionTally {
    * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
    * has the tag of another log.
    * @param holding The numbers of the transactions that still hold offsets of groups.
+   * @param baseIndex The end of a whole base. Its ranges without a transaction were aborted in the ordinary way.
    */
-  *commands(holding: readonly number[]): Generator<KeyedCommand> {
+  *commands(
+    holding: readonly number[],
+    packedEndOf: (key: number) => number,
+    baseIndex: number,
+  ): Generator<KeyedCommand> {
+    const mayBeInPack = (key: number, { first, number, notedAt }: Hiding): boolean =>
+      first < packedEndOf(key) && (notedAt > baseIndex || this.#heads.has(number));
+    const hide = (key: number, range: Hiding): KeyedCommand =>
+      rangeSet(placeOf(key), mayBeInPack(key, range) ? { ...range, number: ABORTED_LATE } : range);
     const [swept, open] = [new Set<number>(), this.open()];
     // A state file that removes a transaction and one of its offsets has its end too. Other offsets lack only their removal.
     const unended = holding.filter(
@@ -174,13 +191,13 @@ export class TransactionTally {
     );
     const unfinished = new Set([...unended, ...open.map(({ number }) => number)]);
     for (const [key, hiding] of this.#settle()) {
-      const place = placeOf(key);
       for (const range of hiding) {
         unfinished.add(range.number);
         const isCommitted = this.#committed.has(range.number);
-        if (!isCommitted && range.removedAt > 0) yield rangeSet(place, range);
+        if (!isCommitted && (range.removedAt > 0 || mayBeInPack(key, range)))
+          yield hide(key, range);
         if (!isCommitted || range.removedAt > 0) continue;
-        yield rangeRemoved(place, range.first);
+        yield rangeRemoved(placeOf(key), range.first);
         swept.add(range.number);
       }
     }
@@ -188,7 +205,7 @@ export class TransactionTally {
     for (const number of swept) yield transactionRemoved(number);
     // If a commit is lost with all its proofs, a pack may have these records.
     for (const number of unfinished.difference(this.#committed))
-      for (const [key, range] of this.#freed.get(number) ?? []) yield rangeSet(placeOf(key), range);
+      for (const [key, range] of this.#freed.get(number) ?? []) yield hide(key, range);
     const newest = new Map(open.map((head) => [head.id, head]));
     for (const head of open)
       yield newest.get(head.id) === head

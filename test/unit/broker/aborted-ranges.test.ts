@@ -4,10 +4,14 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/lib/prng.ts";
 import { forgettableEndOf, NO_MARKS } from "../../../src/model/compaction-marks.ts";
 import { RecordCursor } from "../../../src/model/record.ts";
-import type { TransactionRange } from "../../../src/model/transaction-commands.ts";
+import {
+  ABORTED_LATE,
+  rangeSet,
+  type TransactionRange,
+} from "../../../src/model/transaction-commands.ts";
 import { Ranges } from "../../../src/topics/ranges.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
-import { runFor } from "../../support/sim/tiered-node.ts";
+import { runFor, startTiering } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
 
 const rangesOf = (node: SimNode): number => node.replica.state.transactions.rangeCount;
@@ -138,4 +142,36 @@ test("files that an older version has cleaned keep their ranges", () => {
   const marks = { ...NO_MARKS, thoroughFrom: 20, releasedTo: 30 };
 
   expect([19, 20, 40].map((cleanTo) => forgettableEndOf(marks, cleanTo))).toEqual([0, 20, 30]);
+});
+
+test("a range that a repair has aborted stays until its records are deleted, and holds up no other", () => {
+  const tuning = { broker: { retentionPassMs: 0, packedRangesKept: 0, rangesSweptMax: 1 } };
+  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 };
+  const node = SimNode.ready(simDisk(), { limits, tuning });
+  const topicId = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  for (const text of ["aborted", "late", "plain", "late", "plain", "aborted", "plain"])
+    if (text === "aborted") {
+      producer.write(topicId, 0, [text]);
+      producer.end(false);
+    } else node.produce(topicId, text);
+  for (const first of [1, 3])
+    node.replica.writes.add(
+      rangeSet({ topicId, partition: 0 }, { first, next: first + 1, number: ABORTED_LATE }),
+    );
+  const filler = node.topic("filler");
+  for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
+  const ranges = () => {
+    runFor(node, 60_000);
+    return [...node.replica.state.byId(topicId).ranges.get(0).aborted(0, 7)];
+  };
+
+  startTiering(node, {});
+  expect(ranges()).toEqual([
+    [0, 2],
+    [3, 4],
+  ]);
+  expect(node.broker.localStart(topicId, 0)).toBe(7);
+  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
+  expect(ranges()).toEqual([[3, 4]]);
 });

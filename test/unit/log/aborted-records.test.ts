@@ -296,10 +296,13 @@ test.each([
   loseEntries(node.disk.files, lost);
   const plan = planRepair(node.disk.files, () => 7000);
   plan.apply();
-  node = node.restarted(options);
+  sweeper.mockRestore();
+  // With no room for ranges, all that packs make needless are freed.
+  node = node.restarted({ ...options, tuning: { broker: { packedRangesKept: 0 } } });
   const { store } = startTiering(node, {});
   for (const [name, bytes] of objects) store.objects.set(name, bytes);
   node.until(() => node.replica.state.transactions.openCount === 0);
+  runFor(node, 5000);
 
   expect([
     node.texts(packed).includes("half"),

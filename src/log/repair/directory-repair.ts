@@ -38,7 +38,13 @@ import { SalvagedBase } from "./damaged-base.ts";
 import { readMetadata } from "./damaged-metadata.ts";
 import { coverLost, type MakeLost } from "./lost-places.ts";
 import { type LostRecords, RepairNotes } from "./notes.ts";
-import { type ArchivePart, lostPart, readPart, type SegmentPart } from "./parts.ts";
+import {
+  type ArchivePart,
+  lostPart,
+  PLACEHOLDER_BYTES,
+  readPart,
+  type SegmentPart,
+} from "./parts.ts";
 import { withFiller } from "./salvage.ts";
 
 /** What a repair of a damaged data directory would do. */
@@ -303,7 +309,8 @@ class Repair {
     const sizes = this.#files
       .list()
       .filter((name) => parseFileName(name)?.kind === "log")
-      .map((name) => headerOf(this.#readable, name)?.fileBytes ?? this.#files.size(name) ?? 0);
+      .map((name) => headerOf(this.#readable, name)?.fileBytes ?? this.#files.size(name) ?? 0)
+      .filter((bytes) => bytes > PLACEHOLDER_BYTES);
     return sizes.length > 1 ? Math.max(...sizes) : SEGMENT_BYTES;
   }
 

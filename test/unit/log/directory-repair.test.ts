@@ -9,6 +9,7 @@ import { fileName, parseFileName } from "../../../src/log/format/files.ts";
 import { manifestOf, readManifest } from "../../../src/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
 import { planRepair, type RepairPlan } from "../../../src/log/repair/directory-repair.ts";
+import { PLACEHOLDER_BYTES } from "../../../src/log/repair/parts.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
 import { replaceFile } from "../../../src/log/run-job.ts";
 import { SimCrash } from "../../support/sim/directory.ts";
@@ -238,6 +239,23 @@ test.each(
     const next = SimNode.ready(new SimDisk({ prng: new Prng(1) }, files), options);
     expect(next.produce(KEPT, "new")).toBeGreaterThanOrEqual(nextOffset);
   }
+});
+
+test("a placeholder does not tell a repair how large a missing segment was", () => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), SMALL);
+  node.produce(node.topic("t"), "x");
+  node.rest();
+  const { files } = node.disk;
+  const logs = files.list().filter((name) => name.endsWith(".log"));
+  for (const name of logs.sort().slice(1)) files.remove(name);
+  const { skippedOffsets } = plan(node);
+  expect(skippedOffsets).toBeGreaterThan(1 << 20);
+
+  const left = fileName(99, "log");
+  files.create(left);
+  files.write(left, 0, new Uint8Array(PLACEHOLDER_BYTES));
+
+  expect(plan(node).skippedOffsets).toBe(skippedOffsets);
 });
 
 test("a damaged base is rebuilt at the start if the log still contains all entries", () => {

@@ -38,7 +38,7 @@ export interface TransactionRange {
   readonly number: number;
 }
 
-/** The number of a range that a repair has aborted after its records were packed. No transaction has it, and the pack has no hole. */
+/** The number of a range that a repair may have aborted after it was packed, so that the pack has no hole. No transaction has it. */
 export const ABORTED_LATE = 0;
 
 /** Where a group continues if a transaction commits. */

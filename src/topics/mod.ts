@@ -23,6 +23,7 @@ export type { Looks } from "./offset-buckets.ts";
 export { type ProducerSearch, ProducerTable } from "./producers.ts";
 export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
+export type { Ranges } from "./ranges.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
 export { type StoredSchedule, scheduleBytes } from "./schedules.ts";
 export {

@@ -12,18 +12,17 @@ import {
   transactionRemoved,
 } from "../../model/transaction-commands.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
-import { rangeCountOf, releasedEndOf, type Topic } from "../../topics/mod.ts";
+import { type Ranges, rangeCountOf, releasedEndOf, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
 /** Commands that must share an entry. None for a range that was only looked at. */
 type Change = readonly KeyedCommand[];
 
-/** The ranges up to an offset that hide nothing any more, if the records below it are deleted or packed. */
-function* freedBelow(topic: Topic, partition: number, floor: number): Generator<TransactionRange> {
-  const start = topic.startOffset[partition] ?? 0;
-  for (const range of topic.ranges.get(partition)?.after(0) ?? []) {
-    if (range.next > floor) return;
-    if (range.number !== ABORTED_LATE || range.next <= start) yield range;
+/** The ranges that end after `from`, and at or below `to`. */
+function* ending(ranges: Ranges, from: number, to: number): Generator<TransactionRange> {
+  for (const range of ranges.after(from)) {
+    if (range.next > to) return;
+    yield range;
   }
 }
 
@@ -36,6 +35,7 @@ export class RangeSweeper {
   #abortedMs = Number.NEGATIVE_INFINITY;
   /** By the ranges of a partition: the offset below which this node has joined all neighbours in a term. */
   readonly #joined = new WeakMap<object, { readonly term: Term; offset: number }>();
+  readonly #lateEnds = new WeakMap<Ranges, number>();
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
@@ -68,10 +68,15 @@ export class RangeSweeper {
       const isCrowded =
         transactions.rangeCount > packedRangesKept &&
         rangeCountOf(topic) > packedRangesKept / transactions.topics().size;
-      for (const partition of topic.ranges.keys()) {
-        const floor = this.#floorOf(topic, partition, isCrowded);
-        for (const { first } of freedBelow(topic, partition, floor))
-          yield [rangeRemoved({ topicId: topic.id, partition }, first)];
+      for (const [partition, ranges] of topic.ranges) {
+        const place = { topicId: topic.id, partition };
+        const start = topic.startOffset[partition] ?? 0;
+        const from = this.#behindLate(ranges, start);
+        const floor = this.#floorOf(topic, partition, from, isCrowded);
+        for (const { first } of ending(ranges, 0, Math.min(start, floor)))
+          yield [rangeRemoved(place, first)];
+        for (const { first, number } of ending(ranges, from, floor))
+          if (number !== ABORTED_LATE) yield [rangeRemoved(place, first)];
         if (state.featureLevel >= FEATURE.freedRanges) yield* this.#joins(topic, partition, floor);
       }
     }
@@ -103,17 +108,28 @@ export class RangeSweeper {
     }
   }
 
+  /** The end of the `ABORTED_LATE` ranges at a partition's start, which only a deletion frees. Each is looked at once. */
+  #behindLate(ranges: Ranges, start: number): number {
+    let behind = Math.max(start, this.#lateEnds.get(ranges) ?? 0);
+    for (const { next, number } of ranges.after(behind)) {
+      if (number !== ABORTED_LATE) break;
+      behind = next;
+    }
+    this.#lateEnds.set(ranges, behind);
+    return behind;
+  }
+
   /** The offset below which the aborted ranges go. Those of packed records serve only to count, and stay unless room is short. */
-  #floorOf(topic: Topic, partition: number, isCrowded: boolean): number {
+  #floorOf(topic: Topic, partition: number, from: number, isCrowded: boolean): number {
     const start = topic.startOffset[partition] ?? 0;
     let floor = isCrowded ? Math.max(start, topic.packedEnd[partition] ?? 0) : start;
     const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
     // One step gets no further than this range.
     const [later] =
-      floor > start ? freedBelow(topic, partition, floor).drop(this.#tuning.rangesSweptMax) : [];
+      floor > from ? (ranges?.after(from).drop(this.#tuning.rangesSweptMax) ?? []) : [];
     floor = Math.min(floor, later?.first ?? floor);
     // A group that has committed the last record would lag behind a hole at the end for good.
-    for (const [first, next] of ranges?.aborted(start, floor) ?? [])
+    for (const [first, next] of ranges?.aborted(from, floor) ?? [])
       if (ranges?.abortedTo(next, end) === end) floor = first;
     // A queue would count the holes ahead of it as ready, or as lost.
     for (const queue of this.#replica.state.queues.all(topic.id))

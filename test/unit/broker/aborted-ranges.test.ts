@@ -175,3 +175,24 @@ test("a range that a repair has aborted stays until its records are deleted, and
   node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
   expect(ranges()).toEqual([[3, 4]]);
 });
+
+test("the ranges that a repair has aborted are looked at once, not in every pass", () => {
+  const tuning = { broker: { retentionPassMs: 0, packedRangesKept: 0 } };
+  const node = SimNode.ready(simDisk(), { tuning });
+  const topicId = node.topic("t");
+  for (let first = 0; first < 100; first += 2) {
+    for (const text of ["late", "plain"]) node.produce(topicId, text);
+    const range = { first, next: first + 1, number: ABORTED_LATE };
+    node.replica.writes.add(rangeSet({ topicId, partition: 0 }, range));
+  }
+  runFor(node, 1000);
+  const topic = node.replica.state.byId(topicId);
+  topic.packedEnd[0] = 100;
+  const ranges = topic.ranges.get(0);
+  const [after, seen] = [ranges.after.bind(ranges), new Set()];
+  ranges.after = (offset) => after(offset).map((range) => seen.add(range.first) && range);
+
+  runFor(node, 1000);
+
+  expect([ranges.size, seen.size]).toEqual([50, 1]);
+});

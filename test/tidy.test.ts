@@ -45,7 +45,6 @@ const FORMAT_LIMITS = [
   "log/repair/damaged-base.ts: FOUND_BYTES_MAX",
   "log/repair/directory-repair.ts: SEGMENT_BYTES",
   "log/repair/lost-places.ts: ROCKET_OFFSETS_PER_BYTE",
-  "log/repair/parts.ts: PLACEHOLDER_BYTES",
   "log/run-job.ts: ZERO_PIECE_BYTES",
   "log/state/state-file.ts: SYNC_BYTES",
   "raft/message-codec.ts: ID_BYTES_MAX",

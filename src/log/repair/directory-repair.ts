@@ -38,13 +38,7 @@ import { SalvagedBase } from "./damaged-base.ts";
 import { readMetadata } from "./damaged-metadata.ts";
 import { coverLost, type MakeLost } from "./lost-places.ts";
 import { type LostRecords, RepairNotes } from "./notes.ts";
-import {
-  type ArchivePart,
-  lostPart,
-  PLACEHOLDER_BYTES,
-  readPart,
-  type SegmentPart,
-} from "./parts.ts";
+import { type ArchivePart, lostPart, readPart, type SegmentPart } from "./parts.ts";
 import { withFiller } from "./salvage.ts";
 
 /** What a repair of a damaged data directory would do. */
@@ -68,8 +62,9 @@ export interface RepairPlan {
   readonly apply: () => void;
 }
 
-/** The size that a repair assumes for a missing segment file, if no other file shows the segment size. */
-const SEGMENT_BYTES = 64 << 20;
+/** The size that a repair assumes for a missing segment: the largest possible, because the other files do not tell. */
+const SEGMENT_BYTES = 1 << 30;
+
 /** Plans the repair of a data directory that no node has open. Changes nothing. Throws `FatalError`, `FileError`. */
 export const planRepair = (files: Files, randomSalt: () => number): RepairPlan =>
   withDamage(() => new Repair(PlainFiles.of(files), randomSalt).plan());
@@ -298,20 +293,12 @@ class Repair {
       this.#notes.problems.push(
         `the log ends at index ${this.#end.index}, but index ${this.#notes.syncedIndex} was durable`,
       );
-      tornBytes = Math.max(tornBytes, room, ENTRY_HEADER_BYTES);
+      // Without a manifest, nothing shows whether later segments are missing.
+      const least = this.#isManifestLost ? SEGMENT_BYTES : ENTRY_HEADER_BYTES;
+      tornBytes = Math.max(tornBytes, room, least);
     }
     const behind = missing.filter((name) => (parseFileName(name)?.sequence ?? 0) > newest);
-    this.#notes.lostBytes += tornBytes + behind.length * this.#missingBytes;
-  }
-
-  /** The size that the repair assumes for a missing segment file. The first segment of a data directory is smaller than the others. */
-  get #missingBytes(): number {
-    const sizes = this.#files
-      .list()
-      .filter((name) => parseFileName(name)?.kind === "log")
-      .map((name) => headerOf(this.#readable, name)?.fileBytes ?? this.#files.size(name) ?? 0)
-      .filter((bytes) => bytes > PLACEHOLDER_BYTES);
-    return sizes.length > 1 ? Math.max(...sizes) : SEGMENT_BYTES;
+    this.#notes.lostBytes += tornBytes + behind.length * SEGMENT_BYTES;
   }
 
   /** Adds a placeholder segment for the log entries that are lost before a segment. */
@@ -319,7 +306,7 @@ class Repair {
     const next = this.#end.index + 1;
     if (firstIndex <= next) return;
     this.#notes.lostEntries += firstIndex - next;
-    this.#notes.lostBytes += this.#missingBytes;
+    this.#notes.lostBytes += SEGMENT_BYTES;
     const chain = { ...this.#end, index: firstIndex - 1, checksum };
     this.#parts.push(this.#makeLost(next, chain, []));
   }

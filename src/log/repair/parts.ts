@@ -130,9 +130,6 @@ function takeCommands(
   return isWhole;
 }
 
-/** A placeholder has one entry header of zeros. That is not a valid log entry, so a read of the lost range fails. */
-export const PLACEHOLDER_BYTES = SEGMENT_DATA_START + ENTRY_HEADER_BYTES;
-
 /** Describes a placeholder file for lost entries. A reader of the lost offsets gets an error with the next readable offset. */
 export function lostPart(
   file: { readonly sequence: number; readonly salt: number },
@@ -153,7 +150,8 @@ export function lostPart(
     lastTimestampMs: chain.timestampMs,
     previousChecksum: 0,
     terms: [],
-    validBytes: PLACEHOLDER_BYTES,
+    // Give the placeholder segment one entry header of zeros. That is not a valid log entry, so a read of the lost range fails.
+    validBytes: SEGMENT_DATA_START + ENTRY_HEADER_BYTES,
     isDerived: true,
   };
   return { sealed, salt: file.salt, index, delta, isMade: true };

@@ -2,6 +2,7 @@
 // records. It reports the damaged ones, and assigns no offset twice.
 
 import { expect, test } from "bun:test";
+import { limits } from "../../../src/config/mod.ts";
 import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import type { Files } from "../../../src/log/disk.ts";
@@ -9,9 +10,9 @@ import { fileName, parseFileName } from "../../../src/log/format/files.ts";
 import { manifestOf, readManifest } from "../../../src/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
 import { planRepair, type RepairPlan } from "../../../src/log/repair/directory-repair.ts";
-import { PLACEHOLDER_BYTES } from "../../../src/log/repair/parts.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
 import { replaceFile } from "../../../src/log/run-job.ts";
+import { RECORD_BYTES_MIN } from "../../../src/model/record.ts";
 import { SimCrash } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
@@ -241,22 +242,24 @@ test.each(
   }
 });
 
-test("a placeholder does not tell a repair how large a missing segment was", () => {
-  const node = SimNode.ready(simDisk(1, { writesOnce: false }), SMALL);
-  node.produce(node.topic("t"), "x");
-  node.rest();
-  const { files } = node.disk;
-  const logs = files.list().filter((name) => name.endsWith(".log"));
-  for (const name of logs.sort().slice(1)) files.remove(name);
-  const { skippedOffsets } = plan(node);
-  expect(skippedOffsets).toBeGreaterThan(1 << 20);
+test.each([[[]], [[MANIFEST_FILE]]])(
+  "a missing segment may have had the largest size, whatever the others have; also lost: %j",
+  (others) => {
+    const node = SimNode.ready(simDisk(1, { writesOnce: false }), {
+      limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 },
+    });
+    const topic = node.topic("t");
+    for (let i = 0; i < 60; i++) node.produce(topic, "x".repeat(2000));
+    const { files } = node.restarted().disk;
+    const { sequence } = readManifest(files).segments[1]!;
+    const isLater = (name: string) => (parseFileName(name)?.sequence ?? 0) > sequence;
+    for (const name of [...files.list().filter(isLater), ...others]) files.remove(name);
 
-  const left = fileName(99, "log");
-  files.create(left);
-  files.write(left, 0, new Uint8Array(PLACEHOLDER_BYTES));
+    const { skippedOffsets } = planRepair(files, () => 7000);
 
-  expect(plan(node).skippedOffsets).toBe(skippedOffsets);
-});
+    expect(skippedOffsets).toBeGreaterThanOrEqual(limits.SEGMENT_BYTES_MAX / RECORD_BYTES_MIN);
+  },
+);
 
 test("a damaged base is rebuilt at the start if the log still contains all entries", () => {
   const node = SimNode.ready(simDisk(), SMALL);

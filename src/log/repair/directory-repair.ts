@@ -62,8 +62,8 @@ export interface RepairPlan {
   readonly apply: () => void;
 }
 
-/** The size that a repair assumes for a missing segment: the largest possible, because the other files do not tell. */
-const SEGMENT_BYTES = 1 << 30;
+/** The least size that a repair assumes for a missing segment. Those after a start, a restore or a repair are smaller than the rest. */
+const SEGMENT_BYTES = 64 << 20;
 
 /** Plans the repair of a data directory that no node has open. Changes nothing. Throws `FatalError`, `FileError`. */
 export const planRepair = (files: Files, randomSalt: () => number): RepairPlan =>
@@ -130,6 +130,10 @@ class Repair {
       );
     const lastWholeMs = this.#end.timestampMs;
     const isDamaged = this.#notes.problems.length > 0;
+    if (isDamaged && notes.hasLoss && this.#end.index === 0)
+      throw unusable(
+        "Cannot repair the directory: no entry of its log is intact. Restore a backup, or start on an empty directory",
+      );
     const files = [
       ...this.#archives.map(({ archive, index }) => ({ index, lastIndex: archive.lastIndex })),
       ...this.#parts.map(({ sealed, index }) => ({ index, lastIndex: sealed.lastIndex })),
@@ -293,12 +297,22 @@ class Repair {
       this.#notes.problems.push(
         `the log ends at index ${this.#end.index}, but index ${this.#notes.syncedIndex} was durable`,
       );
-      // Without a manifest, nothing shows whether later segments are missing.
-      const least = this.#isManifestLost ? SEGMENT_BYTES : ENTRY_HEADER_BYTES;
-      tornBytes = Math.max(tornBytes, room, least);
+      // Each later file may have been emptied. Without a manifest, nothing shows whether there were any.
+      const later = open.filter(({ sequence }) => sequence > newest).length;
+      room += Math.max(later, Number(this.#isManifestLost)) * this.#missingBytes;
+      tornBytes = Math.max(tornBytes, room, ENTRY_HEADER_BYTES);
     }
     const behind = missing.filter((name) => (parseFileName(name)?.sequence ?? 0) > newest);
-    this.#notes.lostBytes += tornBytes + behind.length * SEGMENT_BYTES;
+    this.#notes.lostBytes += tornBytes + behind.length * this.#missingBytes;
+  }
+
+  /** The size that the repair assumes for a missing segment file. */
+  get #missingBytes(): number {
+    return this.#files
+      .list()
+      .filter((name) => parseFileName(name)?.kind === "log")
+      .map((name) => headerOf(this.#readable, name)?.fileBytes ?? this.#files.size(name) ?? 0)
+      .reduce((most, bytes) => Math.max(most, bytes), SEGMENT_BYTES);
   }
 
   /** Adds a placeholder segment for the log entries that are lost before a segment. */
@@ -306,7 +320,7 @@ class Repair {
     const next = this.#end.index + 1;
     if (firstIndex <= next) return;
     this.#notes.lostEntries += firstIndex - next;
-    this.#notes.lostBytes += SEGMENT_BYTES;
+    this.#notes.lostBytes += this.#missingBytes;
     const chain = { ...this.#end, index: firstIndex - 1, checksum };
     this.#parts.push(this.#makeLost(next, chain, []));
   }

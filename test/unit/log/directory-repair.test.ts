@@ -2,7 +2,6 @@
 // records. It reports the damaged ones, and assigns no offset twice.
 
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
 import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import type { Files } from "../../../src/log/disk.ts";
@@ -242,24 +241,40 @@ test.each(
   }
 });
 
-test.each([[[]], [[MANIFEST_FILE]]])(
-  "a missing segment may have had the largest size, whatever the others have; also lost: %j",
-  (others) => {
-    const node = SimNode.ready(simDisk(1, { writesOnce: false }), {
-      limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 },
-    });
-    const topic = node.topic("t");
-    for (let i = 0; i < 60; i++) node.produce(topic, "x".repeat(2000));
-    const { files } = node.restarted().disk;
-    const { sequence } = readManifest(files).segments[1]!;
-    const isLater = (name: string) => (parseFileName(name)?.sequence ?? 0) > sequence;
-    for (const name of [...files.list().filter(isLater), ...others]) files.remove(name);
+/** The files of a stopped node, and the names of those behind its first `kept` segments. */
+function withLater(kept: number): { readonly files: Files; readonly later: readonly string[] } {
+  const options = { limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 } };
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
+  const topic = node.topic("t");
+  for (let i = 0; i < 60; i++) node.produce(topic, "x".repeat(2000));
+  const { files } = node.restarted(options).disk;
+  const { segments, open } = readManifest(files);
+  const first = segments[kept]?.sequence ?? open[0]!;
+  const isLater = (name: string) => (parseFileName(name)?.sequence ?? 0) >= first;
+  return { files, later: files.list().filter(isLater) };
+}
+
+test.each(["removed", "removed with the manifest", "emptied"])(
+  "segments that are %s count as large, although all others are small",
+  (how) => {
+    const { files, later } = withLater(how === "emptied" ? Number.POSITIVE_INFINITY : 2);
+    for (const name of later)
+      if (how === "emptied") files.truncate(name, 0);
+      else files.remove(name);
+    if (how.endsWith("manifest")) files.remove(MANIFEST_FILE);
 
     const { skippedOffsets } = planRepair(files, () => 7000);
 
-    expect(skippedOffsets).toBeGreaterThanOrEqual(limits.SEGMENT_BYTES_MAX / RECORD_BYTES_MIN);
+    expect(skippedOffsets).toBeGreaterThanOrEqual((64 << 20) / RECORD_BYTES_MIN);
   },
 );
+
+test("a log without any intact entry is not repaired, because no node could start on it", () => {
+  const { files, later } = withLater(0);
+  for (const name of later) files.remove(name);
+
+  expect(() => planRepair(files, () => 7000)).toThrow("no entry of its log is intact");
+});
 
 test("a damaged base is rebuilt at the start if the log still contains all entries", () => {
   const node = SimNode.ready(simDisk(), SMALL);

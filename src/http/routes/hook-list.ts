@@ -12,6 +12,7 @@ import {
   endOf,
   findReadable,
   isAtStart,
+  Overtaken,
   readGate,
   scopeOfGrant,
   topicRefusal,
@@ -136,7 +137,8 @@ async function search(
       if (page.items.length === 0) break;
     } while (wanted.size > 0 && !found.isComplete && !isSpent());
   } catch (error) {
-    // Records that the disk or the bucket cannot give must not hide the counts, or the other hooks.
+    // A topic that is gone, or records that the disk or the bucket cannot give, must not hide the counts or the other hooks.
+    if (error instanceof Overtaken) return { events: new Map(), isComplete: false };
     if (!(error instanceof DamagedRecords)) throw error;
   }
   return found;

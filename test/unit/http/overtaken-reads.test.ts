@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { WAITING_BROKER } from "../../../src/broker/mod.ts";
 import { ContractClient } from "../../suites/http/client.ts";
+import { HOOKS } from "../../support/hooks.ts";
 import { type HttpNode, startHttpNode } from "../../support/sim/http-node.ts";
 
 interface Scene extends HttpNode {
@@ -11,8 +12,8 @@ interface Scene extends HttpNode {
   fill(topic: string): Promise<void>;
 }
 
-async function startScene(): Promise<Scene> {
-  const node = await startHttpNode();
+async function startScene(env = {}): Promise<Scene> {
+  const node = await startHttpNode(env);
   const client = await ContractClient.connect(node.url);
   const fill = async (topic: string): Promise<void> => {
     await client.topic(2, topic);
@@ -120,4 +121,19 @@ test("a tail since a time does not use the offsets of a deleted topic in its suc
   const first = await reply.body?.getReader().read();
 
   expect(Buffer.from(first?.value ?? []).toString()).toStartWith(": open\nid: -1\n");
+});
+
+test.each([
+  ["its re-creation", recreate],
+  ["a re-sync", resync],
+])("the list of hooks does not fail if the search of one topic meets %s", async (_, change) => {
+  const hooks = { a: { ...HOOKS.github, topic: "t" }, b: { ...HOOKS.github, topic: "other" } };
+  await using scene = await startScene({ RF_HOOKS: JSON.stringify(hooks) });
+  beforeTurn(scene, 1, () => change(scene));
+
+  const { json } = await scene.client.call("GET", "/broker/hooks");
+
+  expect(json).toMatchObject({
+    hooks: [{ name: "a", last_event: null, searched_all: false }, { name: "b" }],
+  });
 });

@@ -290,6 +290,10 @@ class Repair {
       tornBytes = Math.max(0, writtenTo - validBytes);
       room = size - validBytes;
       if (found.isMade) this.#notes.problems.push(`${name}: its header is damaged`);
+      const isAfterGap = found.sealed.firstIndex > Math.max(this.#end.index, this.#baseIndex) + 1;
+      // An earlier problem, such as a missing file, may explain the gap.
+      if (isAfterGap && this.#notes.problems.length === 0)
+        this.#notes.problems.push(`${name}: its first entries cannot be read`);
       this.#bridge(found.sealed);
       this.#add(found);
     }

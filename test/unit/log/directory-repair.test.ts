@@ -8,6 +8,7 @@ import type { Files } from "../../../src/log/disk.ts";
 import { fileName, parseFileName } from "../../../src/log/format/files.ts";
 import { manifestOf, readManifest } from "../../../src/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
+import { SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
 import { planRepair, type RepairPlan } from "../../../src/log/repair/directory-repair.ts";
 import { Salvage } from "../../../src/log/repair/salvage.ts";
 import { replaceFile } from "../../../src/log/run-job.ts";
@@ -268,6 +269,21 @@ test.each(["removed", "removed with the manifest", "emptied"])(
     expect(skippedOffsets).toBeGreaterThanOrEqual((64 << 20) / RECORD_BYTES_MIN);
   },
 );
+
+test("the loss of the first entries of an unsealed segment is repaired", () => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }));
+  const topic = node.topic("t");
+  for (const text of ["one", "two"]) node.produce(topic, text);
+  const { files } = node.disk;
+  const name = fileName(readManifest(files).open[0]!, "log");
+  files.write(name, SEGMENT_DATA_START, new Uint8Array(200).fill(0xaa));
+
+  const { problems, apply } = plan(node);
+  apply();
+
+  expect(problems).toEqual([`${name}: its first entries cannot be read`]);
+  expect(node.restarted().values(topic, 0, 1, 2)).toHaveLength(1);
+});
 
 test("a log without any intact entry is not repaired, because no node could start on it", () => {
   const { files, later } = withLater(0);

@@ -149,7 +149,7 @@ export const COMMANDS = {
     summary:
       "Report the lost records in a damaged data directory of a single node, and repair the directory without them.",
     details:
-      "For a node that exits with log_corrupt and has neither peers nor a backup. Without --accept-loss the command only reports which records are lost. With --accept-loss it repairs the directory, and the node can start again: it serves all undamaged records, answers reads of lost records with records_damaged, and reuses no offset. Exit status 3: the directory is damaged, and nothing was changed.",
+      "For a node that exits with log_corrupt and has neither peers nor a backup. Without --accept-loss the command only reports which records are lost. With --accept-loss it repairs the directory, and the node can start again: it serves all undamaged records, answers reads of lost records with records_damaged, and skips the offsets of lost records. Exit status 3: the directory is damaged, and nothing was changed.",
     arguments: [
       { name: "dir", summary: "The data directory of a stopped node.", completes: "directory" },
     ],

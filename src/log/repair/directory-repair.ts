@@ -293,7 +293,9 @@ class Repair {
       const isAfterGap = found.sealed.firstIndex > Math.max(this.#end.index, this.#baseIndex) + 1;
       // An earlier problem, such as a missing file, may explain the gap.
       if (isAfterGap && this.#notes.problems.length === 0)
-        this.#notes.problems.push(`${name}: its first entries cannot be read`);
+        this.#notes.problems.push(
+          `the entries before index ${found.sealed.firstIndex} cannot be read`,
+        );
       this.#bridge(found.sealed);
       this.#add(found);
     }

@@ -281,7 +281,9 @@ test("the loss of the first entries of an unsealed segment is repaired", () => {
   const { problems, apply } = plan(node);
   apply();
 
-  expect(problems).toEqual([`${name}: its first entries cannot be read`]);
+  expect(problems).toEqual([
+    expect.stringMatching(/^the entries before index \d+ cannot be read$/),
+  ]);
   expect(node.restarted().values(topic, 0, 1, 2)).toHaveLength(1);
 });
 
